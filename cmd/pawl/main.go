@@ -18,8 +18,8 @@ import (
 )
 
 func main() {
-	// The first signal asks for an orderly end; with the handler gone, a second
-	// one ends the process at once.
+	// The first signal starts a graceful shutdown and removes the handler, so a second one terminates the
+	// process at once.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)

@@ -38,7 +38,7 @@ func main() {
 	}
 }
 
-// vet prints what it finds in the packages and returns how much it was.
+// vet prints the findings in the packages and returns their number.
 func vet(patterns []string) (int, error) {
 	pkgs, err := packages.Load(&packages.Config{Mode: packages.LoadSyntax}, patterns...)
 	if err != nil {

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file implements `pawl acl`.
+
 const filterPatternHelp = "literal, prefixed, any, or match for every ACL that applies to the name (default any)"
 
 func aclCommand(a *App) *cobra.Command {

@@ -5,7 +5,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// acceptKafkaFlags makes all commands accept the flag names of Kafka's tools.
+// acceptKafkaFlags makes all commands accept the flag names of Kafka's tools, and adds --version.
 func acceptKafkaFlags(root *cobra.Command) {
 	root.Version = BuildVersion().String()
 	root.SetVersionTemplate("{{.Version}}\n")

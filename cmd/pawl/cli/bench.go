@@ -14,6 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
+// This file implements `pawl bench produce`, `consume` and `both`.
+
 func (a *App) bench() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Benchmark a cluster, or run the benchmark suite",
@@ -35,11 +37,11 @@ func (a *App) bench() *cobra.Command {
 type benchFlags struct {
 	load.Config
 	acks, driver string
-	every        time.Duration
+	every        time.Duration // --one-at-a-time
 }
 
-// benched is one line of the result.
-type benched struct {
+// benchResult is the result of one phase of a benchmark.
+type benchResult struct {
 	What              string  `json:"what"`
 	Driver            string  `json:"driver"`
 	MBPerSecond       float64 `json:"mb_per_second"`
@@ -48,6 +50,7 @@ type benched struct {
 	load.Result
 }
 
+// benchOne returns a command that runs the phases in parts, each "produce" or "consume", in order.
 func (a *App) benchOne(name, short string, parts []string) *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
@@ -102,7 +105,7 @@ func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error 
 	if err := a.benchTopic(ctx, f); err != nil {
 		return err
 	}
-	results := []benched{}
+	results := []benchResult{}
 	for _, part := range parts {
 		r, err := f.run(ctx, part, a)
 		if err != nil {
@@ -111,7 +114,7 @@ func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error 
 			}
 			return a.explain(err, f.Topic)
 		}
-		results = append(results, benched{part, f.driver, r.MBPerSecond(), r.RecordsPerSecond(), r.RequestsPerSecond(), r})
+		results = append(results, benchResult{part, f.driver, r.MBPerSecond(), r.RecordsPerSecond(), r.RequestsPerSecond(), r})
 	}
 	return a.Print(results, func(w io.Writer) {
 		Row(w, "", "MB/s", "records/s", "requests/s", "p50", "p99", "max")
@@ -124,7 +127,7 @@ func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error 
 	})
 }
 
-// measured is a cell of the table, or a dash for what the driver cannot know.
+// measured returns text, or a dash if the driver did not measure the value.
 func measured(known bool, text string) string {
 	if !known {
 		return "-"
@@ -159,6 +162,7 @@ func (f benchFlags) run(ctx context.Context, part string, a *App) (load.Result, 
 	cfg := f.Config
 	if f.driver == "raw" {
 		if cfg.Count > 0 {
+			// The raw driver counts batches, of cfg.Records records each.
 			cfg.Count = (cfg.Count + int64(cfg.Records) - 1) / int64(cfg.Records)
 		}
 		if part == "produce" {

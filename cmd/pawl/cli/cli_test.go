@@ -326,7 +326,7 @@ func TestBenchMeasuresBothDrivers(t *testing.T) {
 	p := pawl{t, nullBrokerOf(t)}
 	for _, driver := range []string{"raw", "franz"} {
 		out := p.ok("", "bench", "both", "--driver", driver, "--topic", driver, "--records", "300", "--batch", "10", "--json")
-		var results []benched
+		var results []benchResult
 		if err := json.Unmarshal([]byte(out), &results); err != nil || len(results) != 2 {
 			t.Fatalf("%s: %v", out, err)
 		}

@@ -64,8 +64,8 @@ func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client
 	return a.explainFirstContact(strings.Join(a.brokers, ","), f(ctx, client))
 }
 
-// WithAdmin calls f with a connected admin client and a context that expires after
-// --timeout.
+// WithAdmin calls f with a connected admin client and a context that expires after --timeout. topic, which
+// may be empty, is named in error messages.
 func (a *App) WithAdmin(ctx context.Context, topic string, f func(context.Context, *kadm.Client) error) error {
 	return a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error { return f(ctx, a.Admin(client)) })
 }
@@ -93,8 +93,9 @@ func (a *App) WithClient(ctx context.Context, topic string, f func(context.Conte
 	return a.explain(f(ctx, client), topic)
 }
 
-// WithController is WithClient for changes that the client sends to any broker. It first waits until
-// the controller responds, because a broker does not repeat a request that it has forwarded to a hung one.
+// WithController is WithClient for changes that any broker forwards to the controller. It first waits
+// until the controller responds, because a broker does not retry a request that it has forwarded to a hung
+// controller.
 func (a *App) WithController(ctx context.Context, topic string, f func(context.Context, *kgo.Client) error) error {
 	return a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
 		if err := awaitController(ctx, client); err != nil {

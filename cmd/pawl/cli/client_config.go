@@ -20,8 +20,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/properties"
 )
 
-// clientKeys are the properties that have an effect, in the spellings of the Java client
-// and of librdkafka. A file may have others, since applications share it; -X may not.
+// clientKeys are the properties that have an effect, in the spellings of the Java client and of
+// librdkafka. Other keys are ignored in a file, which applications may share, and rejected in -X.
 var clientKeys = strings.Fields(`bootstrap.servers client.id security.protocol
 	sasl.mechanism sasl.jaas.config sasl.username sasl.password
 	sasl.oauthbearer.token sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.scope sasl.oauthbearer.header.urlencode

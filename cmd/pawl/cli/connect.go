@@ -18,6 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
+// This file connects the commands to a cluster, and gets them past failovers and hung brokers: those that
+// accept connections but do not respond (see package dialer).
+
 const (
 	// seedDelay is how long a bootstrap broker has before the next one is tried as well.
 	seedDelay = 250 * time.Millisecond
@@ -28,8 +31,8 @@ const (
 	hungRefreshInterval = 8 * retryStep
 )
 
-// dialOptions returns the options by which a client reaches a broker and logs in.
-// See dialer.Options for abortRequests.
+// dialOptions returns the options by which a client reaches a broker and logs in. With abortRequests,
+// requests in flight to a hung broker fail too, so the client may repeat one that has taken effect.
 func (a *App) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
 	opts, tlsConfig, err := a.config.options()
 	return append(opts, kgo.Dialer(a.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests}))), err
@@ -101,7 +104,8 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 			return nil, "", err
 		}
 	}
-	// The diagnosis overlaps the end of the wait, so that it barely delays the error.
+	// If no broker responds, the error is explained with the nodes' health reports. Fetching them starts
+	// shortly before the timeout, so that it barely delays the error.
 	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
 	diagnosis := a.diagnose(diagnosisCtx, max(a.timeout.Duration-diagnosisTime*3/4, a.timeout.Duration/2))
 	defer diagnosis()
@@ -134,7 +138,8 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 			return client, a.brokers[done.seed], nil
 		}
 	}
-	if ctx.Err() == nil { // the attempts failed early, so the diagnosis may be far off
+	// If all attempts failed before the timeout, diagnose now instead of waiting for the scheduled start.
+	if ctx.Err() == nil {
 		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnose(diagnosisCtx, 0)() })
 	}
 	return nil, "", a.explainBootstrap(failures, diagnosis)
@@ -173,7 +178,8 @@ func retryFailover(ctx context.Context, f func() error) error {
 			return err
 		case <-time.After(retryStep):
 		}
-		if next := f(); !errors.Is(next, context.DeadlineExceeded) { // which says less
+		// Keep the failover error if the retry only timed out, since it is more informative.
+		if next := f(); !errors.Is(next, context.DeadlineExceeded) {
 			err = next
 		}
 	}
@@ -191,6 +197,7 @@ func awaitController(ctx context.Context, client *kgo.Client) error {
 	return awaitNodes(ctx, client, func(cluster *kmsg.MetadataResponse, node int32) bool { return node == cluster.ControllerID })
 }
 
+// awaitNodes pings the brokers that needed selects, and retries until none of them is hung.
 func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *kmsg.MetadataResponse, node int32) bool) error {
 	return retryFailover(ctx, func() error {
 		cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
@@ -215,6 +222,7 @@ func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *km
 	})
 }
 
+// seeds returns the bootstrap brokers: --brokers, PAWL_BROKERS, bootstrap.servers or the default.
 func (a *App) seeds() []string {
 	if len(a.brokers) > 0 {
 		return a.brokers

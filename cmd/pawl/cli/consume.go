@@ -64,7 +64,7 @@ Format verbs: ` + formatHelp + `.`,
 type position struct {
 	kgo.Offset
 	millis int64 // since the Unix epoch, or -1 if Offset applies
-	end    bool
+	end    bool  // --from end
 }
 
 // parseFrom reads --from.
@@ -170,6 +170,8 @@ func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from pos
 		for _, p := range set.partitions {
 			starts[p] = from.Offset
 		}
+		// Offsets are looked up here only for a numeric --from or, without a group, for a time or
+		// --until-end. Otherwise the client resolves the start itself.
 		if _, absolute := from.absolute(); !absolute && (f.group != "" || !f.untilEnd && from.millis < 0) {
 			return nil
 		}
@@ -198,7 +200,7 @@ type printer struct {
 	flags   consumeFlags
 	layout  format
 	ends    map[int32]int64 // partitions that have not reached their end
-	next    map[int32]int64 // the first offset of each that has not been consumed
+	next    map[int32]int64 // next offset to consume in each partition of ends
 	out     *bufio.Writer
 	printed int64
 	line    []byte
@@ -228,16 +230,15 @@ func (p *printer) run(ctx context.Context) error {
 		case done:
 			return nil
 		case ctx.Err() != nil: // interrupted
-			return p.short("interrupted")
+			return p.errIfIncomplete("interrupted")
 		case poll.Err() != nil && fetches.NumRecords() == 0:
-			return p.short(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
+			return p.errIfIncomplete(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
 		}
 	}
 }
 
-// short returns the error, if any, for stopping before --count or --until-end is
-// satisfied.
-func (p *printer) short(why string) error {
+// errIfIncomplete returns an error if the command stops before --count or --until-end is satisfied.
+func (p *printer) errIfIncomplete(why string) error {
 	switch {
 	case p.flags.count > 0:
 		return fmt.Errorf("topic %s: %s: %d of %d records were printed", p.topic, why, p.printed, p.flags.count)

@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file detects the end of a partition for `pawl consume --until-end` when its last offsets have no
+// record to deliver.
+
 const (
 	// endCheckAfter is how long --until-end waits for a record before it checks
 	// whether any are left.

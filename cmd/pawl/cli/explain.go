@@ -12,11 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// errNotServed says that a broker lacks an API, or the version it would take.
+// This file turns client errors into messages that say where the failure happened and what to do.
+
+// errNotServed means that a broker does not support an API, or the required version of it.
 var errNotServed = errors.New("the request is not supported by the broker")
 
-// explainBootstrap reports the most telling of the failures, and names only the brokers that
-// failed in that way.
+// explainBootstrap explains why no bootstrap broker could be used. It reports the most informative kind of
+// failure, in the order of the constants below, and names only the brokers that failed in that way.
 func (a *App) explainBootstrap(failures []seedFailure, diagnosis func() []NodeReport) error {
 	const rejected, disconnected, silent, unreachable = 0, 1, 2, 3
 	kind := func(f seedFailure) int {
@@ -47,6 +49,8 @@ func (a *App) explainBootstrap(failures []seedFailure, diagnosis func() []NodeRe
 	return a.explainFirstContact(where, first.err)
 }
 
+// explainFirstContact is explainAt for the first request, where a disconnect suggests the wrong security
+// protocol.
 func (a *App) explainFirstContact(where string, err error) error {
 	if isDisconnect(err) {
 		return fmt.Errorf("%s closed the connection (%w): if it requires TLS or SASL, give matching settings with --command-config or -X", where, err)

@@ -13,10 +13,10 @@ const formatHelp = `%t topic, %p partition, %o offset, %k key, %v or %s value, %
 %h headers, %K and %S length of key and value in bytes (-1: null), %% a percent sign;
 \n, \t, \r, \0, \\ and \xHH as in C`
 
-// format is what is printed for each record: literal text and fields in turn.
+// format is a parsed --format. Each element appends literal text or one field of the record.
 type format []func(out []byte, r *kgo.Record) []byte
 
-// parseFormat reads a format in kcat's manner.
+// parseFormat parses a format string with kcat's syntax.
 func parseFormat(layout string) (format, error) {
 	var f format
 	var text []byte

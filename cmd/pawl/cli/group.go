@@ -16,6 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
+// This file implements `pawl group list`, `seek` and `delete`.
+
 func (a *App) group() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "group", Short: "List, describe and delete consumer groups, and reset their offsets",
@@ -93,8 +95,8 @@ func (a *App) groupSeek() *cobra.Command {
 	return cmd
 }
 
-// withoutMembers fails if somebody is in a group.
-func withoutMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, error) {
+// requireEmptyGroup describes a group, and returns an error if it has members.
+func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*describedGroup, error) {
 	d, _, err := describeMembers(ctx, client, group)
 	if err == nil && len(d.Members) > 0 {
 		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(d.Members), "member"), group)
@@ -104,7 +106,7 @@ func withoutMembers(ctx context.Context, client *kgo.Client, group string) (*des
 
 func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, where position, dry bool) error {
 	admin := a.Admin(client)
-	if _, err := withoutMembers(ctx, client, group); err != nil {
+	if _, err := requireEmptyGroup(ctx, client, group); err != nil {
 		return err
 	}
 	before, err := admin.FetchOffsets(ctx, group)
@@ -169,7 +171,7 @@ func errUnknownGroup(group string) error {
 }
 
 func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string, dry bool) error {
-	d, err := withoutMembers(ctx, client, group)
+	d, err := requireEmptyGroup(ctx, client, group)
 	if err != nil {
 		return err
 	}

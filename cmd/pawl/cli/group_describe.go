@@ -93,10 +93,10 @@ func (d *describedGroup) write(w io.Writer) {
 	}
 }
 
-// holders maps a topic and partition to the member that it is assigned to.
-type holders map[string]map[int32]string
+// partitionOwners maps a topic and partition to the member that it is assigned to.
+type partitionOwners map[string]map[int32]string
 
-func (h holders) add(topic, member string, partitions []int32) {
+func (h partitionOwners) add(topic, member string, partitions []int32) {
 	if h[topic] == nil {
 		h[topic] = map[int32]string{}
 	}
@@ -107,7 +107,7 @@ func (h holders) add(topic, member string, partitions []int32) {
 
 // describeMembers describes a group as a KIP-848 group or, failing that, as a classic one.
 // The state of a group that does not exist is Dead.
-func describeMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, holders, error) {
+func describeMembers(ctx context.Context, client *kgo.Client, group string) (*describedGroup, partitionOwners, error) {
 	d := &describedGroup{Group: group, Members: []describedMember{}, Partitions: []describedCommit{}, Rebalances: []wire.Rebalance{}}
 	has, err := d.askConsumer(ctx, client)
 	if errors.Is(err, kerr.GroupIDNotFound) || Unserved(err) {
@@ -160,7 +160,7 @@ func (d *describedGroup) addExpiry(ctx context.Context, client *kgo.Client) erro
 
 // addLag adds the committed offsets and their lag. Without a committed offset, the lag is
 // the whole log.
-func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits kadm.OffsetResponses, has holders) error {
+func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits kadm.OffsetResponses, has partitionOwners) error {
 	if len(commits) == 0 {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 }
 
 // askConsumer fills in d from ConsumerGroupDescribe (KIP-848).
-func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (holders, error) {
+func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (partitionOwners, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{d.Group}
 	shard := client.RequestSharded(ctx, req)[0]
@@ -201,7 +201,7 @@ func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (h
 		return nil, err
 	}
 	d.Type, d.State, d.Protocol, d.Coordinator = "consumer", g.State, g.AssignorName, shard.Meta.NodeID
-	has := holders{}
+	has := partitionOwners{}
 	for _, m := range g.Members {
 		n := 0
 		for _, t := range m.Assignment.TopicPartitions {
@@ -214,7 +214,7 @@ func (d *describedGroup) askConsumer(ctx context.Context, client *kgo.Client) (h
 }
 
 // askClassic fills in d from DescribeGroups.
-func (d *describedGroup) askClassic(ctx context.Context, client *kgo.Client) (holders, error) {
+func (d *describedGroup) askClassic(ctx context.Context, client *kgo.Client) (partitionOwners, error) {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{d.Group}
 	shard := client.RequestSharded(ctx, req)[0]
@@ -226,7 +226,7 @@ func (d *describedGroup) askClassic(ctx context.Context, client *kgo.Client) (ho
 		return nil, err
 	}
 	d.Type, d.State, d.Protocol, d.Coordinator = "classic", g.State, g.Protocol, shard.Meta.NodeID
-	has := holders{}
+	has := partitionOwners{}
 	for _, m := range g.Members {
 		n := 0
 		var a kmsg.ConsumerMemberAssignment

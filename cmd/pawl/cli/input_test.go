@@ -26,7 +26,7 @@ func TestProduceSavedFiles(t *testing.T) {
 		{file: "a:1\n\nb:2\nc\nd:4\n", flags: keyed, records: clean, code: ExitFailure, stderr: "2 records acknowledged before the error: line 4"},
 		{file: "\xff\xfea\x00\n\x00b\x00c", records: "=a;", code: ExitFailure, stderr: "1 record acknowledged before the error: line 2"},
 		{file: "a\x00b\x00", code: ExitFailure, stderr: "UTF-16"},
-		{file: strings.Repeat("x", mostBatchBytes+1<<20), code: ExitFailure, stderr: "maximum record size"},
+		{file: strings.Repeat("x", maxBatchBytes+1<<20), code: ExitFailure, stderr: "maximum record size"},
 	} {
 		topic, path := fmt.Sprint("t", i), filepath.Join(t.TempDir(), "records")
 		if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {

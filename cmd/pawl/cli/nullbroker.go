@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load/nullbroker"
 )
 
-// nullBroker serves the baseline of pawl bench, in a process of its own.
+// nullBroker is the hidden command that runs the null broker: a minimal Kafka-protocol server that pawl
+// bench uses as its baseline.
 func (a *App) nullBroker() *cobra.Command {
 	var listen, mode, web string
 	var cfg nullbroker.Config

@@ -20,13 +20,13 @@ const (
 	latestTimestamp   = -1
 )
 
-// partitionSet is some partitions of a topic. Unlike kadm, it asks only their leaders, so that
-// the other partitions may be offline.
+// partitionSet selects partitions of one topic for offset lookups. Unlike kadm, it queries only their
+// leaders, so lookups work while other partitions are offline.
 type partitionSet struct {
 	client     *kgo.Client
 	topic      string
 	partitions []int32 // in order
-	named      bool    // by --partition
+	named      bool    // the user listed the partitions with --partition
 }
 
 // selectPartitions returns the partitions that --partition names, or all if it names none.
@@ -84,9 +84,9 @@ func (s partitionSet) listOnce(ctx context.Context, timestamp int64, readCommitt
 	return err
 }
 
-// resolve returns the offset that a position means in each partition. An absolute offset becomes
-// the nearest valid one, because a consumer resets an invalid one silently. It must not be past
-// the end of a named partition, or of all partitions.
+// resolve returns the offset that a position means in each partition. An absolute offset is clamped to the
+// partition's range, because a consumer silently resets an invalid one. It is an error if the offset is
+// past the end of a partition that the user listed, or past the ends of all partitions.
 func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64, error) {
 	if at.end {
 		return s.list(ctx, latestTimestamp, false)
@@ -99,7 +99,8 @@ func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64
 	if !absolute && at.millis < 0 {
 		return s.list(ctx, timestamp, false)
 	}
-	// The ends come first, so that no record of a later time can precede them unseen.
+	// A partition with no record at or after the timestamp starts at its end. Read the ends first, so that
+	// a record that arrives between the two lookups is not skipped.
 	ends, err := s.list(ctx, latestTimestamp, false)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ type produceFlags struct {
 	raw               bool
 	whole             bool // the input is one record
 	records           bool // every line is a record in JSON
-	exported          bool // the lines of pawl consume --json and pawl dump --records are
+	exported          bool // lines exported by pawl consume --json or pawl dump --records are parsed as records
 }
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }

@@ -19,7 +19,7 @@ const jsonExpansion = 6
 type lineReader struct {
 	in             *bufio.Reader
 	flags          produceFlags
-	maxRecordBytes func() int // at least mostBatchBytes; see fits
+	maxRecordBytes func() int // the record size limit; never less than maxBatchBytes
 	skipBlank      bool
 	checkUTF8      bool
 
@@ -41,8 +41,8 @@ func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lin
 // With --whole, the input is the only line.
 func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	if r.flags.whole {
-		all, err := io.ReadAll(io.LimitReader(r.in, mostBatchBytes+1))
-		if err == nil && len(all) > mostBatchBytes {
+		all, err := io.ReadAll(io.LimitReader(r.in, maxBatchBytes+1))
+		if err == nil && len(all) > maxBatchBytes {
 			var rest []byte
 			rest, err = io.ReadAll(io.LimitReader(r.in, int64(r.maxRecordBytes()+1-len(all))))
 			all = append(all, rest...)
@@ -77,6 +77,8 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	return nil
 }
 
+// readLine returns the next line without its newline. A JSON record may exceed the record size limit,
+// since escaping expands it.
 func (r *lineReader) readLine() (line []byte, err error) {
 	for r.fits(len(line)) || r.flags.mayBeJSON(line) && r.fits(len(line)/jsonExpansion) {
 		part, err := r.in.ReadSlice('\n')
@@ -90,8 +92,9 @@ func (r *lineReader) readLine() (line []byte, err error) {
 	return nil, r.tooLong()
 }
 
-// fits calls maxRecordBytes, which may send a request, only for a very large record.
-func (r *lineReader) fits(size int) bool { return size <= mostBatchBytes || size <= r.maxRecordBytes() }
+// fits reports whether a record of this size is allowed. It calls maxRecordBytes, which may send a
+// request, only for a very large record.
+func (r *lineReader) fits(size int) bool { return size <= maxBatchBytes || size <= r.maxRecordBytes() }
 
 func (r *lineReader) tooLong() error {
 	return fmt.Errorf("longer than the maximum record size of %d MiB; a larger max.message.bytes of the topic raises it, up to %d MiB",

@@ -17,12 +17,14 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
+// This file is the producer behind `pawl produce`.
+
 const (
-	// usualBatchBytes is the default of max.message.bytes.
-	usualBatchBytes = 1_048_588
-	// leastBatchBytes and mostBatchBytes bound the size of a batch of several records.
-	leastBatchBytes = 512
-	mostBatchBytes  = 64 << 20
+	// defaultBatchBytes is the default of max.message.bytes.
+	defaultBatchBytes = 1_048_588
+	// minBatchBytes and maxBatchBytes bound the size of a batch of several records.
+	minBatchBytes = 512
+	maxBatchBytes = 64 << 20
 	// maxFrameBytes is franz-go's limit for a request or a response.
 	maxFrameBytes = 1 << 30
 )
@@ -37,7 +39,7 @@ type produced struct {
 	Partitions map[int32]*span `json:"partitions"`
 
 	mu           sync.Mutex
-	failed       error // the first
+	failed       error // the first failure
 	failedRecord *kgo.Record
 }
 
@@ -87,12 +89,12 @@ type producer struct {
 	// maxMessageBytes is the topic's max.message.bytes, or its default until limitLoaded.
 	maxMessageBytes int
 	limitLoaded     bool
-	sentBytes       int  // an upper bound on any batch; counted until limitLoaded
-	dated           bool // some record has brought its own timestamp
+	sentBytes       int  // total sent before limitLoaded, and so a bound on any batch so far
+	dated           bool // some record of the input had an explicit timestamp
 	result          produced
 }
 
-// clientKey is what the options of a producer's clients differ in.
+// clientKey holds the options in which a producer's clients differ.
 type clientKey struct {
 	mode       sendMode
 	batchBytes int
@@ -102,9 +104,11 @@ type sendMode int
 
 const (
 	sendPlain sendMode = iota
-	// sendDated times each record itself, because franz-go measures its delivery timeout from the timestamp.
+	// sendDated is for records with explicit timestamps. Each gets its own timeout, because franz-go
+	// measures its delivery timeout from the record's timestamp.
 	sendDated
-	// sendAlone leaves it to the broker whether a large record fits, as it may once it is compressed.
+	// sendAlone is for a record above the batch limit. It is sent in its own batch, and the broker decides
+	// whether it fits after compression.
 	sendAlone
 )
 
@@ -114,7 +118,7 @@ func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*p
 		return nil, err
 	}
 	return &producer{
-		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: usualBatchBytes,
+		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: defaultBatchBytes,
 		result: produced{Topic: topic, Partitions: map[int32]*span{}},
 	}, nil
 }
@@ -141,7 +145,7 @@ func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic str
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
 	if !mayDescribeConfigs(ctx, client, topic) {
-		return usualBatchBytes
+		return defaultBatchBytes
 	}
 	configs, _ := a.Admin(client).DescribeTopicConfigs(ctx, topic)
 	for _, resource := range configs {
@@ -151,7 +155,7 @@ func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic str
 			}
 		}
 	}
-	return usualBatchBytes
+	return defaultBatchBytes
 }
 
 func (p *producer) close() {
@@ -161,14 +165,15 @@ func (p *producer) close() {
 	}
 }
 
-// maxRecordBytes bounds the memory for a record of the input that exceeds mostBatchBytes.
+// maxRecordBytes returns the size of the largest record to read from the input: the topic's limit, but at
+// least maxBatchBytes, since a large record may fit once it is compressed.
 func (p *producer) maxRecordBytes(ctx context.Context) int {
 	p.loadLimit(ctx)
-	return min(max(p.maxMessageBytes, mostBatchBytes), maxFrameBytes)
+	return min(max(p.maxMessageBytes, maxBatchBytes), maxFrameBytes)
 }
 
 func (p *producer) batchBytes() int {
-	return min(max(p.maxMessageBytes, leastBatchBytes), mostBatchBytes)
+	return min(max(p.maxMessageBytes, minBatchBytes), maxBatchBytes)
 }
 
 // batchBytesOf is an upper bound on the size of an uncompressed batch that has only r.
@@ -181,10 +186,10 @@ func batchBytesOf(r *kgo.Record) int {
 	return size
 }
 
-// send returns an error once any record has failed.
+// send produces a record asynchronously. It returns an error once any record has failed.
 func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 	if !p.limitLoaded {
-		if p.sentBytes += batchBytesOf(r); p.sentBytes > leastBatchBytes {
+		if p.sentBytes += batchBytesOf(r); p.sentBytes > minBatchBytes {
 			p.loadLimit(ctx)
 		}
 	}
@@ -228,7 +233,7 @@ func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Clien
 	if mode == sendAlone {
 		opts = append(opts, kgo.ProducerBatchMaxBytes(maxFrameBytes), kgo.BrokerMaxWriteBytes(maxFrameBytes), kgo.ProducerLinger(0))
 	} else {
-		opts = append(opts, kgo.ProducerBatchMaxBytes(int32(p.batchBytes())), kgo.MaxBufferedBytes(2*mostBatchBytes))
+		opts = append(opts, kgo.ProducerBatchMaxBytes(int32(p.batchBytes())), kgo.MaxBufferedBytes(2*maxBatchBytes))
 	}
 	if mode == sendPlain {
 		opts = append(opts, kgo.RecordDeliveryTimeout(p.app.timeout.Duration))

@@ -18,6 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
+// This file implements `pawl quota`.
+
 var quotaEntityTypes = []string{"user", "client-id"}
 
 var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}

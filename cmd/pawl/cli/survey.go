@@ -17,6 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
+// This file collects health reports directly from nodes. They explain timeouts, and let `pawl recover
+// quorum` check the running nodes.
+
 // NodeReport is what the node at an address says about its cluster.
 type NodeReport struct {
 	Address string
@@ -111,7 +114,9 @@ func explainNoController(err error, reports []NodeReport) error {
 		if at < 0 {
 			return nil
 		}
-		if best == nil || len(r.Status.Nodes) > len(best.Nodes) { // an empty node knows the least
+		// Prefer the report that lists the most nodes: a node with an empty data directory knows little
+		// about the cluster.
+		if best == nil || len(r.Status.Nodes) > len(best.Nodes) {
 			best, problem = r.Status, r.Status.Problems[at]
 		}
 	}

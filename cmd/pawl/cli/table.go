@@ -14,7 +14,10 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load/contest"
 )
 
-// errMissed is the negative result of bench table.
+// This file implements `pawl bench table`, which runs the benchmark suite against pawl and the null
+// broker.
+
+// errMissed is returned if a benchmark misses its target.
 var errMissed = errors.New("not every target was met: see the lines marked missed or unknown")
 
 func (a *App) benchTable() *cobra.Command {
@@ -36,11 +39,11 @@ Benchmarks:
 			if cfg.Rounds < 1 {
 				return Usage("--rounds %d: want 1 or more", cfg.Rounds)
 			}
-			systems, err := contestants(options)
+			systems, err := benchmarkSystems(options)
 			if err != nil {
 				return err
 			}
-			wanted, err := chosen(contest.Goals(systems), goals)
+			wanted, err := selectGoals(contest.Goals(systems), goals)
 			if err != nil {
 				return err
 			}
@@ -59,8 +62,9 @@ Benchmarks:
 	return cmd
 }
 
-// contestants are this very program, as a broker and as the null broker.
-func contestants(options []string) (contest.Systems, error) {
+// benchmarkSystems returns the command lines that start this executable as pawl and as the null broker.
+// options are extra arguments for pawl serve.
+func benchmarkSystems(options []string) (contest.Systems, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return contest.Systems{}, fmt.Errorf("locate the pawl executable: %w", err)
@@ -118,8 +122,8 @@ func benchmarkNames() (names []string) {
 	return names
 }
 
-// chosen selects benchmarks by name or by id.
-func chosen(all []contest.Goal, ids []string) (goals []contest.Goal, err error) {
+// selectGoals selects benchmarks by name or by id.
+func selectGoals(all []contest.Goal, ids []string) (goals []contest.Goal, err error) {
 	if len(ids) == 0 {
 		return all, nil
 	}

@@ -8,21 +8,21 @@ import (
 )
 
 func TestBenchmarksAreChosenByNameOrReleasedID(t *testing.T) {
-	systems, err := contestants(nil)
+	systems, err := benchmarkSystems(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := contest.Goals(systems)
 	for _, id := range strings.Fields("P1 P2 P3 P4 P5 P6 P6-franz P2-3 P8 P9 P14") {
-		byID, err := chosen(all, []string{id})
+		byID, err := selectGoals(all, []string{id})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if byName, err := chosen(all, []string{byID[0].Name}); err != nil || byName[0].ID != id {
+		if byName, err := selectGoals(all, []string{byID[0].Name}); err != nil || byName[0].ID != id {
 			t.Errorf("%q does not select %s: %v", byID[0].Name, id, err)
 		}
 	}
-	if _, err := chosen(all, []string{""}); err == nil || !strings.Contains(err.Error(), "small-produce") {
+	if _, err := selectGoals(all, []string{""}); err == nil || !strings.Contains(err.Error(), "small-produce") {
 		t.Errorf("an unknown benchmark gives %v", err)
 	}
 }

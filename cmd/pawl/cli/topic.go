@@ -23,6 +23,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
+// This file implements `pawl topic`.
+
 func (a *App) topic() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "topic", Short: "Create, list, describe, alter and delete topics",
@@ -36,8 +38,8 @@ func (a *App) topic() *cobra.Command {
 	return cmd
 }
 
-// said is the JSON output of a command that only reports success.
-type said struct {
+// topicOutcome is the JSON output of a command that only reports success.
+type topicOutcome struct {
 	Topic string `json:"topic"`
 	Done  string `json:"done"`
 }
@@ -64,7 +66,7 @@ func (a *App) topicCreate() *cobra.Command {
 					return Because(err, made.ErrMessage)
 				}
 				if values["min.insync.replicas"] != nil {
-					a.warnInSync(ctx, admin, args[0])
+					a.warnOfMinISR(ctx, admin, args[0])
 				}
 				result := struct {
 					Topic       string `json:"topic"`
@@ -74,7 +76,7 @@ func (a *App) topicCreate() *cobra.Command {
 				}{args[0], idText(made.ID), made.NumPartitions, made.ReplicationFactor}
 				return a.Print(result, func(w io.Writer) {
 					fmt.Fprintf(w, "created topic %s: partitions %s, replication %s\n",
-						args[0], known(int64(made.NumPartitions)), known(int64(made.ReplicationFactor)))
+						args[0], numberOrDefault(int64(made.NumPartitions)), numberOrDefault(int64(made.ReplicationFactor)))
 				})
 			})
 		},
@@ -85,8 +87,8 @@ func (a *App) topicCreate() *cobra.Command {
 	return cmd
 }
 
-// known formats a number that old broker versions do not report.
-func known(n int64) string {
+// numberOrDefault formats n, which is negative if an old broker did not report it.
+func numberOrDefault(n int64) string {
 	if n < 0 {
 		return "by default"
 	}
@@ -125,6 +127,7 @@ func OfPartition(ctx context.Context, admin *kadm.Client, topic string, partitio
 	return err
 }
 
+// pairs parses the key=value arguments of a flag.
 func pairs(flag string, list []string) (map[string]string, error) {
 	set := map[string]string{}
 	for _, pair := range list {
@@ -246,7 +249,7 @@ func describe(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) d
 				}
 				if c.Key == "min.insync.replicas" {
 					least, _ := strconv.Atoi(c.MaybeValue())
-					d.Warning = tooManyInSync(least, d.Partitions)
+					d.Warning = minISRWarning(least, d.Partitions)
 				}
 			}
 		}
@@ -281,9 +284,9 @@ func (d *described) addOffsets(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// tooManyInSync returns a warning if min.insync.replicas exceeds a partition's replica
+// minISRWarning returns a warning if min.insync.replicas, given as least, exceeds a partition's replica
 // count, or "". Like Kafka, pawl allows that: acks=all then needs every replica in sync.
-func tooManyInSync(least int, partitions []describedPartition) string {
+func minISRWarning(least int, partitions []describedPartition) string {
 	for _, p := range partitions {
 		if n := len(p.Replicas); n < least {
 			return fmt.Sprintf("min.insync.replicas is %d, but partition %d has %s: acks=all needs all of them, and is rejected while one is out of sync; set it to at most %d, or add replicas",
@@ -293,8 +296,8 @@ func tooManyInSync(least int, partitions []describedPartition) string {
 	return ""
 }
 
-// warnInSync prints that warning for a changed topic, if it can look the topic up.
-func (a *App) warnInSync(ctx context.Context, admin *kadm.Client, name string) {
+// warnOfMinISR prints the minISRWarning of a topic, if it has one and can be looked up.
+func (a *App) warnOfMinISR(ctx context.Context, admin *kadm.Client, name string) {
 	if topic, err := lookup(ctx, admin, name); err == nil {
 		if text := describe(ctx, admin, topic).Warning; text != "" {
 			fmt.Fprintln(a.Err, "warning: "+text)
@@ -326,7 +329,7 @@ func (a *App) topicDelete() *cobra.Command {
 				if err != nil {
 					return Because(err, deleted.ErrMessage)
 				}
-				return a.Print(said{args[0], "deleted"}, func(w io.Writer) {
+				return a.Print(topicOutcome{args[0], "deleted"}, func(w io.Writer) {
 					fmt.Fprintf(w, "deleted topic %s\n", args[0])
 				})
 			})
@@ -351,7 +354,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 				if r := responses[args[0]]; r.Err != nil {
 					return Because(r.Err, r.ErrMessage)
 				}
-				return a.Print(said{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
+				return a.Print(topicOutcome{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
 					fmt.Fprintf(w, "added %s to topic %s\n", plural.Count(int64(add), "partition"), args[0])
 				})
 			})
@@ -388,9 +391,9 @@ func (a *App) topicConfig() *cobra.Command {
 					}
 				}
 				if slices.ContainsFunc(alter, func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }) {
-					a.warnInSync(ctx, admin, args[0])
+					a.warnOfMinISR(ctx, admin, args[0])
 				}
-				return a.Print(said{args[0], "changed"}, func(w io.Writer) {
+				return a.Print(topicOutcome{args[0], "changed"}, func(w io.Writer) {
 					fmt.Fprintf(w, "changed the configuration of topic %s\n", args[0])
 				})
 			})

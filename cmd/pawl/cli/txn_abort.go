@@ -19,6 +19,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
+// This file implements `pawl txn find-hanging` and `pawl txn abort`. A hanging transaction is open on a
+// partition although no coordinator tracks it (KIP-664).
+
 type hangingTxn struct {
 	topicPartition
 	StartOffset     int64 `json:"start_offset"`

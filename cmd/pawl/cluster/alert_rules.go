@@ -15,6 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
+// alertRules is `pawl cluster alerts rules`. Changes to rules are stored as RULE.FIELD=VALUE entries in a
+// cluster-wide list setting.
 func alertRules(a *cli.App) *cobra.Command {
 	var set, reset []string
 	cmd := &cobra.Command{
@@ -54,6 +56,7 @@ The fields are enabled, severity, for, keep and threshold. The rule * stands for
 	return cmd
 }
 
+// changeRules returns entries without those that reset removes or set replaces, followed by set.
 func changeRules(entries, set, reset []string) []string {
 	before := func(entry, separator string) string {
 		name, _, _ := strings.Cut(entry, separator)

@@ -18,6 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
+// silence is `pawl cluster alerts silence`. Silences are stored in a cluster-wide list setting; adding one
+// also removes those that have expired.
 func silence(a *cli.App) *cobra.Command {
 	var (
 		s        health.Silence
@@ -34,6 +36,7 @@ func silence(a *cli.App) *cobra.Command {
 				s.Node = &node
 			}
 			switch {
+			// Exactly one of --all and a matcher must be given.
 			case all == (s.Kind != "" || s.Node != nil || s.Group != ""):
 				return cli.Usage("give --rule, --node or --group, or else --all")
 			case s.Node != nil && s.Group != "":
@@ -93,7 +96,7 @@ func unsilence(a *cli.App) *cobra.Command {
 func removeSilences(ctx context.Context, admin *kadm.Client, match func(health.Silence) bool) (found bool, err error) {
 	entries, err := clusterList(ctx, admin, health.SilencesSetting)
 	entries = slices.DeleteFunc(entries, func(entry string) bool {
-		parsed, _ := health.ParseSilences(entry) // one from a newer release stays
+		parsed, _ := health.ParseSilences(entry) // an entry that this release cannot parse is kept
 		return !slices.ContainsFunc(parsed, match)
 	})
 	if err != nil || len(entries) == 0 {
@@ -102,6 +105,7 @@ func removeSilences(ctx context.Context, admin *kadm.Client, match func(health.S
 	return true, alterClusterList(ctx, admin, health.SilencesSetting, kadm.SubtractConfig, entries)
 }
 
+// matchers describes the alerts that a silence matches.
 func matchers(s health.Silence) string {
 	text := cmp.Or(string(s.Kind), "all alerts")
 	if s.Node != nil || s.Group != "" {

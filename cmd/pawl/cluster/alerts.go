@@ -39,6 +39,7 @@ func alerts(a *cli.App) *cobra.Command {
 	return cmd
 }
 
+// withStatus calls f with the cluster's health status, as reported by the brokers' monitors.
 func withStatus(ctx context.Context, a *cli.App, f func(*health.Status) error) error {
 	return a.WithSeeds(ctx, func(ctx context.Context, client *kgo.Client) error {
 		s, err := fetchStatus(ctx, client)

@@ -18,6 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
+// This file estimates, for `pawl cluster upgrade --dry-run`, which records would be deleted once the
+// upgrade enables cleanup (retention and compaction).
+
 // cleanupPolicy is what retention and compaction may do to a topic.
 type cleanupPolicy struct {
 	RetentionMillis int64 `json:"retention_ms"`    // or unlimited

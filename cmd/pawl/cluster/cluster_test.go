@@ -79,7 +79,7 @@ func decode[T any](t *testing.T, text string) (v T) {
 
 func TestInfoNodesAndHealth(t *testing.T) {
 	p := fake(t)
-	if got := decode[told](t, p.ok("info", "--json")); got.ClusterID == "" || len(got.Nodes) != 5 || got.Topics != 1 || got.Partitions != 4 || got.Leaderless != 0 {
+	if got := decode[clusterInfo](t, p.ok("info", "--json")); got.ClusterID == "" || len(got.Nodes) != 5 || got.Topics != 1 || got.Partitions != 4 || got.Leaderless != 0 {
 		t.Errorf("%+v", got)
 	}
 	if got := p.ok("info"); !strings.Contains(got, "partitions  4 (0 without leader") {
@@ -129,7 +129,7 @@ func TestUnhealthyIsAnExitCode(t *testing.T) {
 
 func TestPartitionsAreMoved(t *testing.T) {
 	p := fake(t)
-	done := decode[finished](t, p.ok("move", "orders", "0", "--to", "2,1", "--json"))
+	done := decode[reassignResult](t, p.ok("move", "orders", "0", "--to", "2,1", "--json"))
 	if !done.Done || len(done.Moves) != 1 || list(done.Moves[0].To) != "2,1" || len(done.Moves[0].From) == 0 {
 		t.Errorf("%+v", done)
 	}
@@ -139,7 +139,7 @@ func TestPartitionsAreMoved(t *testing.T) {
 	p.refused(cli.ExitFailure, "no such partition", "move", "orders", "9", "--to", "1")
 	p.refused(cli.ExitFailure, "pawl topic create nowhere", "move", "nowhere", "0", "--to", "1")
 	p.refused(cli.ExitFailure, "no such node", "drain", "7")
-	plan := decode[finished](t, p.ok("drain", "2", "--dry-run", "--json"))
+	plan := decode[reassignResult](t, p.ok("drain", "2", "--dry-run", "--json"))
 	if plan.Done || len(plan.Moves) == 0 {
 		t.Errorf("%+v", plan)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// configScope is the node whose settings are meant, or wholeCluster.
+// configScope is the id of the node whose settings a command addresses, or wholeCluster.
 type configScope int32
 
 const wholeCluster configScope = -1
@@ -149,7 +149,7 @@ func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) 
 	}
 	lines := []configLine{}
 	for _, r := range resp.Resources {
-		if err := worded(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, err
 		}
 		for _, c := range r.Configs {
@@ -211,7 +211,7 @@ func alterConfig(ctx context.Context, client *kgo.Client, scope configScope, cha
 		return err
 	}
 	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		if err := worded(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
 	}

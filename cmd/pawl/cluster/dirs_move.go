@@ -25,7 +25,7 @@ type dirMove struct {
 	Partition int32  `json:"partition"`
 	Node      int32  `json:"node"` // negative until it is known
 	From      string `json:"from"`
-	To        string `json:"to"`   // empty, to cancel, until From is known
+	To        string `json:"to"`   // with --cancel, empty until begin sets it to From
 	Done      bool   `json:"done"` // false if the move continues in the background
 
 	bytes int64 // of the replica when the move began

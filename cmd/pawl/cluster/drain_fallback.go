@@ -14,20 +14,20 @@ import (
 
 // drainByReassignment drains a node of a cluster whose controller does not plan moves.
 func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWait bool) error {
-	var plan []placed
+	var plan []reassignment
 	err := a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		s, err := fetchState(ctx, client)
 		if err != nil {
 			return err
 		}
-		plan, err = s.emptied(n)
+		plan, err = s.planDrain(n)
 		return err
 	})
 	switch {
 	case err != nil:
 		return err
 	case len(plan) == 0 || dryRun:
-		return a.Print(finished{append([]placed{}, plan...), len(plan) == 0}, func(w io.Writer) {
+		return a.Print(reassignResult{append([]reassignment{}, plan...), len(plan) == 0}, func(w io.Writer) {
 			if len(plan) == 0 {
 				fmt.Fprintf(w, "node %d has no replicas\n", n)
 				return
@@ -38,11 +38,11 @@ func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWai
 			}
 		})
 	}
-	return carryOut(ctx, a, plan, noWait)
+	return runReassignments(ctx, a, plan, noWait)
 }
 
-// emptied says where the replicas of a node can go.
-func (s *state) emptied(node int32) (plan []placed, err error) {
+// planDrain returns the reassignments that move every replica off a node.
+func (s *state) planDrain(node int32) (plan []reassignment, err error) {
 	if _, ok := s.find(node); !ok {
 		return nil, fmt.Errorf("node %d: no such node: see pawl cluster nodes", node)
 	}
@@ -59,7 +59,7 @@ func (s *state) emptied(node int32) (plan []placed, err error) {
 		if at < 0 || slices.Contains(s.moving[p.Topic][p.Partition].RemovingReplicas, node) {
 			continue
 		}
-		target, ok := s.successor(p.Replicas, node, has)
+		target, ok := s.replacementFor(p.Replicas, node, has)
 		if !ok {
 			stuck = append(stuck, name(p.Topic, p.Partition))
 			continue
@@ -68,7 +68,7 @@ func (s *state) emptied(node int32) (plan []placed, err error) {
 		has[target]++
 		to := slices.Clone(p.Replicas)
 		to[at] = target
-		plan = append(plan, placed{p.Topic, p.Partition, p.Replicas, to})
+		plan = append(plan, reassignment{p.Topic, p.Partition, p.Replicas, to})
 	}
 	if len(stuck) > 0 {
 		return nil, fmt.Errorf("node %d cannot be drained: no other node can take %s%s: add a node, or lower the replication factor",
@@ -84,9 +84,10 @@ func andMore(n int) string {
 	return fmt.Sprintf(" and %d more", n)
 }
 
-// successor is the node to take a replica from another: one that serves and has
-// none, of a new rack if possible, with the fewest replicas.
-func (s *state) successor(replicas []int32, from int32, has map[int32]int) (int32, bool) {
+// replacementFor chooses the node that takes over the replica on from. It is unfenced and has no replica
+// of the partition. A rack that the partition does not use is preferred, and then the node with the fewest
+// replicas according to has.
+func (s *state) replacementFor(replicas []int32, from int32, has map[int32]int) (int32, bool) {
 	racks := map[string]bool{}
 	for _, r := range replicas {
 		if b, ok := s.find(r); ok && r != from && b.rack != "" {

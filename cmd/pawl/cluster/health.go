@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
-// errUnwell is the negative result of cluster health.
-var errUnwell = errors.New("the cluster is not healthy")
+// errUnhealthy makes cluster health exit with 1.
+var errUnhealthy = errors.New("the cluster is not healthy")
 
 type problem = health.Problem
 
@@ -50,7 +50,7 @@ One responsive broker in --brokers is enough, even without a quorum.`,
 				return a.Print(r, r.print)
 			})
 			if err == nil && !r.Healthy {
-				err = fmt.Errorf("%w: %s", errUnwell, plural.Count(len(r.Problems), "problem"))
+				err = fmt.Errorf("%w: %s", errUnhealthy, plural.Count(len(r.Problems), "problem"))
 			}
 			return err
 		},
@@ -62,7 +62,8 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	if err != nil {
 		return nil, err
 	}
-	// Without a controller, Kafka's APIs tell less than a partial status.
+	// Derive the report from Kafka's APIs if the brokers have no monitor, or if the status lacks the
+	// other nodes' reports. Without a controller those APIs reveal even less, so the status is used then.
 	if status == nil || status.Partial && len(status.Nodes) > 1 && status.Controller >= 0 {
 		return deriveHealth(ctx, client, a.Admin(client))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// silentAfter is how long a voter may be silent.
+// silentAfter is how long a voter may go without contacting the leader before it counts as unreachable.
 const silentAfter = 5 * time.Second
 
 // deriveHealth finds the problems that Kafka's APIs reveal. It is for clusters that cannot
@@ -36,8 +36,7 @@ func deriveHealth(ctx context.Context, client *kgo.Client, admin *kadm.Client) (
 	}, nil
 }
 
-// minISR asks how many replicas must be in sync, for the topics where some are
-// not.
+// minISR returns min.insync.replicas of each topic that has an under-replicated partition.
 func (s *state) minISR(ctx context.Context, admin *kadm.Client) (map[string]int, error) {
 	topics := map[string]bool{}
 	for i := range s.partitions {
@@ -82,8 +81,7 @@ func (s *state) describeNoController(now time.Time) string {
 	return text + "; the rest of this report may be stale"
 }
 
-// problems are what is wrong, the worst first. least is the topics'
-// min.insync.replicas.
+// problems returns the cluster's problems, most severe first. least has the topics' min.insync.replicas.
 func (s *state) problems(least map[string]int, now time.Time) (found []problem) {
 	if s.controller < 0 || s.leaderless() {
 		found = append(found, problem{Kind: health.NoController, Text: s.describeNoController(now)})

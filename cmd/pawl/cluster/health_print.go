@@ -23,9 +23,10 @@ func (r *healthReport) print(w io.Writer) {
 	if r.Healthy {
 		fmt.Fprintf(w, "healthy: %s, %s\n", plural.Count(r.brokers, "node"), plural.Count(r.partitions, "partition"))
 	} else {
-		// A partition's problem is mostly the effect of one of a node or of the cluster.
-		effects := slices.DeleteFunc(slices.Clone(r.Problems), func(p problem) bool { return !isEffect(p) })
-		for _, p := range distinctCauses(append(slices.DeleteFunc(slices.Clone(r.Problems), isEffect), effects...)) {
+		// Print the causes of node and cluster problems first, since partition problems usually follow
+		// from them.
+		effects := slices.DeleteFunc(slices.Clone(r.Problems), func(p problem) bool { return !isPartitionProblem(p) })
+		for _, p := range distinctCauses(append(slices.DeleteFunc(slices.Clone(r.Problems), isPartitionProblem), effects...)) {
 			printCause(w, p)
 			fmt.Fprintln(w)
 		}
@@ -51,7 +52,8 @@ func printAdvice(w io.Writer, problems []problem) {
 	}
 }
 
-func isEffect(p problem) bool { return p.Topic != "" && p.Node == nil }
+// isPartitionProblem reports whether p concerns a topic or partition rather than a node or the cluster.
+func isPartitionProblem(p problem) bool { return p.Topic != "" && p.Node == nil }
 
 // distinctCauses returns the first problem of each cause.
 func distinctCauses(problems []problem) (first []problem) {
@@ -99,6 +101,7 @@ func printProblems(w io.Writer, problems []problem) {
 	}
 }
 
+// rowRank orders the rows of one kind: nodes and the cluster, then user topics, then internal topics.
 func rowRank(p problem) int {
 	switch {
 	case p.Topic == "":

@@ -16,6 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
+// This file fetches the cluster's health status from the brokers' monitors, preferring the controller's.
+
 type statusResult struct {
 	broker *kgo.Broker
 	status *health.Status // nil if the broker has no monitor
@@ -38,8 +40,8 @@ func requestStatus(ctx context.Context, b *kgo.Broker) statusResult {
 	return r
 }
 
-// quality ranks the views: the controller's is the most current, and that of a node without
-// a controller the least.
+// quality ranks a result; higher is better. The controller's status is the most current, followed by that
+// of a node that knows the controller, one that does not, and one without metadata.
 func (r *statusResult) quality() int {
 	switch {
 	case r.status == nil:
@@ -70,10 +72,13 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 	}
 	var best *statusResult
 	var firstErr, hungErr error
+	// patience fires when the other brokers have had long enough to improve on best. If one of them is
+	// hung, the loop waits for it even when no request is pending.
 	var patience <-chan time.Time
 	for ; pending > 0 || hungErr != nil && best != nil; pending-- {
 		select {
-		case <-patience: // by now the responsive node may have noticed the hung one
+		// Ask the best broker again, because by now it may have noticed the hung one.
+		case <-patience:
 			again, cancel := context.WithTimeout(ctx, probe.Timeout)
 			status := requestStatus(again, best.broker).status
 			cancel()

@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// told is what cluster info prints.
-type told struct {
+// clusterInfo is the output of cluster info.
+type clusterInfo struct {
 	ClusterID       string  `json:"clusterId"`
 	Controller      int32   `json:"controller"` // -1: none
 	Epoch           int32   `json:"epoch"`      // of the controller; -1: not known
@@ -40,7 +40,7 @@ func info(a *cli.App) *cobra.Command {
 					return err
 				}
 				now := time.Now()
-				t := s.tell(now)
+				t := s.summarize(now)
 				return a.Print(t, func(w io.Writer) {
 					cli.Row(w, "cluster", t.ClusterID)
 					cli.Row(w, "controller", controllerText(t))
@@ -61,7 +61,7 @@ func info(a *cli.App) *cobra.Command {
 	}
 }
 
-func controllerText(t told) string {
+func controllerText(t clusterInfo) string {
 	switch {
 	case t.Controller < 0:
 		return "none: metadata cannot change, and the node and partition counts may be stale"
@@ -71,8 +71,8 @@ func controllerText(t told) string {
 	return fmt.Sprintf("node %d, epoch %d", t.Controller, t.Epoch)
 }
 
-func (s *state) tell(now time.Time) told {
-	t := told{
+func (s *state) summarize(now time.Time) clusterInfo {
+	t := clusterInfo{
 		ClusterID: s.id, Controller: s.controller, Epoch: -1, Nodes: []int32{}, Fenced: []int32{}, Voters: []int32{}, SilentVoters: []int32{},
 		Topics: s.topics, Partitions: len(s.partitions),
 	}

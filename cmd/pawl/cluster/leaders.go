@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// led is one partition in cluster leaders.
-type led struct {
+// leaderLine is one partition in cluster leaders.
+type leaderLine struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Leader    int32  `json:"leader"`
@@ -36,18 +36,18 @@ leader election for each, and exits with 1 if any fails, for example because the
 				if err != nil {
 					return err
 				}
-				odd := s.strays()
+				partitions := s.nonPreferredLeaders()
 				failed := 0
-				if rebalance && len(odd) > 0 {
-					if failed, err = preferred(ctx, a.Admin(client), odd); err != nil {
+				if rebalance && len(partitions) > 0 {
+					if failed, err = electPreferred(ctx, a.Admin(client), partitions); err != nil {
 						return err
 					}
 				}
-				if err := a.Print(odd, func(w io.Writer) { printLeaders(w, odd, rebalance) }); err != nil {
+				if err := a.Print(partitions, func(w io.Writer) { printLeaders(w, partitions, rebalance) }); err != nil {
 					return err
 				}
 				if failed > 0 {
-					return fmt.Errorf("%d of %d leader elections failed: see the reasons above", failed, len(odd))
+					return fmt.Errorf("%d of %d leader elections failed: see the reasons above", failed, len(partitions))
 				}
 				return nil
 			})
@@ -57,20 +57,20 @@ leader election for each, and exits with 1 if any fails, for example because the
 	return cmd
 }
 
-func printLeaders(w io.Writer, odd []led, rebalance bool) {
-	if len(odd) == 0 {
+func printLeaders(w io.Writer, partitions []leaderLine, rebalance bool) {
+	if len(partitions) == 0 {
 		fmt.Fprintln(w, "every partition is led by its preferred replica")
 		return
 	}
 	if !rebalance {
 		cli.Row(w, "PARTITION", "LEADER", "PREFERRED")
-		for _, l := range odd {
+		for _, l := range partitions {
 			cli.Row(w, name(l.Topic, l.Partition), l.Leader, l.Preferred)
 		}
 		return
 	}
 	cli.Row(w, "PARTITION", "FROM", "TO", "RESULT")
-	for _, l := range odd {
+	for _, l := range partitions {
 		result := l.Error
 		if result == "" {
 			result = "done"
@@ -79,31 +79,32 @@ func printLeaders(w io.Writer, odd []led, rebalance bool) {
 	}
 }
 
-// strays are the partitions that their preferred replica does not lead.
-func (s *state) strays() []led {
-	odd := []led{}
+// nonPreferredLeaders returns the partitions that their preferred replica does not lead.
+func (s *state) nonPreferredLeaders() []leaderLine {
+	partitions := []leaderLine{}
 	for i := range s.partitions {
 		if p := &s.partitions[i]; len(p.Replicas) > 0 && p.Leader != p.Replicas[0] {
-			odd = append(odd, led{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Preferred: p.Replicas[0]})
+			partitions = append(partitions, leaderLine{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Preferred: p.Replicas[0]})
 		}
 	}
-	return odd
+	return partitions
 }
 
-// preferred elects preferred leaders and notes what came of it.
-func preferred(ctx context.Context, admin *kadm.Client, odd []led) (failed int, err error) {
+// electPreferred runs preferred leader elections, and stores each failure in its element of partitions.
+func electPreferred(ctx context.Context, admin *kadm.Client, partitions []leaderLine) (failed int, err error) {
 	var set kadm.TopicsSet
-	for _, l := range odd {
+	for _, l := range partitions {
 		set.Add(l.Topic, l.Partition)
 	}
 	results, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
 	if err != nil {
 		return 0, err
 	}
-	for i := range odd {
-		r := results[odd[i].Topic][odd[i].Partition]
-		if r.Err != nil && !errors.Is(r.Err, kerr.ElectionNotNeeded) { // it was put right meanwhile
-			odd[i].Error = cli.Because(r.Err, r.ErrMessage).Error()
+	for i := range partitions {
+		r := results[partitions[i].Topic][partitions[i].Partition]
+		// ELECTION_NOT_NEEDED is a success: the preferred replica has become the leader meanwhile.
+		if r.Err != nil && !errors.Is(r.Err, kerr.ElectionNotNeeded) {
+			partitions[i].Error = cli.Because(r.Err, r.ErrMessage).Error()
 			failed++
 		}
 	}

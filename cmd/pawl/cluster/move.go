@@ -18,18 +18,20 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
-// placed is one partition's reassignment.
-type placed struct {
+// This file implements `pawl cluster move` and `pawl cluster moves`.
+
+// reassignment is the change of one partition's replicas.
+type reassignment struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	From      []int32 `json:"from"`
 	To        []int32 `json:"to"`
 }
 
-// finished is the output of a command that reassigns partitions.
-type finished struct {
-	Moves []placed `json:"moves"`
-	Done  bool     `json:"done"` // false if the reassignments continue in the background
+// reassignResult is the output of a command that reassigns partitions.
+type reassignResult struct {
+	Moves []reassignment `json:"moves"`
+	Done  bool           `json:"done"` // false if the reassignments continue in the background
 }
 
 func move(a *cli.App) *cobra.Command {
@@ -54,12 +56,12 @@ blocks it. If it is interrupted, the reassignment continues; see pawl cluster mo
 			if cancel {
 				return cancelMove(cmd.Context(), a, args[0], int32(partition))
 			}
-			nodes, err := numbers(to)
+			nodes, err := parseNodeIDs(to)
 			if err != nil {
 				return err
 			}
-			m := placed{Topic: args[0], Partition: int32(partition), To: nodes}
-			return carryOut(cmd.Context(), a, []placed{m}, noWait)
+			m := reassignment{Topic: args[0], Partition: int32(partition), To: nodes}
+			return runReassignments(cmd.Context(), a, []reassignment{m}, noWait)
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "target node ids, such as 1,2,3")
@@ -68,8 +70,8 @@ blocks it. If it is interrupted, the reassignment continues; see pawl cluster mo
 	return cmd
 }
 
-// numbers parses a comma-separated list of node ids.
-func numbers(text string) (ids []int32, err error) {
+// parseNodeIDs parses a comma-separated list of node ids.
+func parseNodeIDs(text string) (ids []int32, err error) {
 	for _, one := range strings.Split(text, ",") {
 		n, err := strconv.ParseInt(strings.TrimSpace(one), 10, 32)
 		if err != nil || n < 0 {
@@ -83,9 +85,9 @@ func numbers(text string) (ids []int32, err error) {
 	return ids, nil
 }
 
-// carryOut starts reassignments, waits for them unless noWait is set, and prints them.
-func carryOut(ctx context.Context, a *cli.App, moves []placed, noWait bool) error {
-	if err := a.WithAdmin(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) error { return ask(ctx, admin, moves) }); err != nil {
+// runReassignments starts reassignments, waits for them unless noWait is set, and prints them.
+func runReassignments(ctx context.Context, a *cli.App, moves []reassignment, noWait bool) error {
+	if err := a.WithAdmin(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) error { return submitReassignments(ctx, admin, moves) }); err != nil {
 		return err
 	}
 	if !noWait {
@@ -93,7 +95,7 @@ func carryOut(ctx context.Context, a *cli.App, moves []placed, noWait bool) erro
 			return fmt.Errorf("%w; the reassignment continues: see pawl cluster moves", err)
 		}
 	}
-	result := finished{moves, !noWait}
+	result := reassignResult{moves, !noWait}
 	return a.Print(result, func(w io.Writer) {
 		cli.Row(w, "PARTITION", "FROM", "TO")
 		for _, m := range moves {
@@ -104,15 +106,15 @@ func carryOut(ctx context.Context, a *cli.App, moves []placed, noWait bool) erro
 
 // topicOf returns the topic of all the moves, for error messages, or "" if there are
 // several.
-func topicOf(moves []placed) string {
-	if len(moves) > 0 && !slices.ContainsFunc(moves, func(m placed) bool { return m.Topic != moves[0].Topic }) {
+func topicOf(moves []reassignment) string {
+	if len(moves) > 0 && !slices.ContainsFunc(moves, func(m reassignment) bool { return m.Topic != moves[0].Topic }) {
 		return moves[0].Topic
 	}
 	return ""
 }
 
-// ask submits the reassignments to the controller, and fills in their current replicas.
-func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
+// submitReassignments submits the reassignments to the controller, and fills in their current replicas.
+func submitReassignments(ctx context.Context, admin *kadm.Client, moves []reassignment) error {
 	var topics []string
 	for _, m := range moves {
 		if !slices.Contains(topics, m.Topic) {
@@ -136,12 +138,12 @@ func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
 		m.From = p.Replicas
 		req.Assign(m.Topic, m.Partition, m.To)
 	}
-	answers, err := admin.AlterPartitionAssignments(ctx, req)
+	responses, err := admin.AlterPartitionAssignments(ctx, req)
 	if err != nil {
 		return err
 	}
 	var failed error
-	for _, r := range answers.Sorted() {
+	for _, r := range responses.Sorted() {
 		if r.Err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", name(r.Topic, r.Partition), cli.Because(r.Err, r.ErrMessage)))
 		}
@@ -153,7 +155,7 @@ func ask(ctx context.Context, admin *kadm.Client, moves []placed) error {
 const blockedCheckEvery = time.Second
 
 // await waits until the reassignments have ended, and reports what blocks them.
-func await(ctx context.Context, a *cli.App, moves []placed) error {
+func await(ctx context.Context, a *cli.App, moves []reassignment) error {
 	var set kadm.TopicsSet
 	for _, m := range moves {
 		set.Add(m.Topic, m.Partition)
@@ -162,11 +164,11 @@ func await(ctx context.Context, a *cli.App, moves []placed) error {
 	notices, begun := newBlockedNotices(a), time.Now()
 	checkAt := begun.Add(blockedCheckEvery)
 	return a.Watch(ctx, topicOf(moves), func(ctx context.Context, admin *kadm.Client) (bool, error) {
-		under, err := admin.ListPartitionReassignments(ctx, set)
-		left := len(under.Sorted())
+		ongoing, err := admin.ListPartitionReassignments(ctx, set)
+		left := len(ongoing.Sorted())
 		if err == nil && left > 0 && time.Now().After(checkAt) {
 			_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-				tellBlocked(ctx, client, under, notices)
+				printBlocked(ctx, client, ongoing, notices)
 				return nil
 			})
 			checkAt = time.Now().Add(max(blockedCheckEvery, min(time.Since(begun)/4, 10*blockedCheckEvery)))
@@ -180,11 +182,11 @@ func cancelMove(ctx context.Context, a *cli.App, topic string, partition int32) 
 	return a.WithAdmin(ctx, topic, func(ctx context.Context, admin *kadm.Client) error {
 		var req kadm.AlterPartitionAssignmentsReq
 		req.CancelAssign(topic, partition)
-		answers, err := admin.AlterPartitionAssignments(ctx, req)
+		responses, err := admin.AlterPartitionAssignments(ctx, req)
 		if err != nil {
 			return err
 		}
-		r := answers[topic][partition]
+		r := responses[topic][partition]
 		if errors.Is(r.Err, kerr.NoReassignmentInProgress) {
 			return fmt.Errorf("%s: nothing to cancel: %w", name(topic, partition), r.Err)
 		}

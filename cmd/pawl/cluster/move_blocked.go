@@ -60,9 +60,9 @@ func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
 	}}
 }
 
-// tellBlocked prints why any of some reassignments are blocked. It only adds detail to a command,
+// printBlocked prints the cause of each blocked reassignment in moving. It only adds detail to a command,
 // so it ignores errors.
-func tellBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListPartitionReassignmentsResponses, notices *rebalance.BlockedNotices) {
+func printBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListPartitionReassignmentsResponses, notices *rebalance.BlockedNotices) {
 	s, set := &state{moving: moving}, kadm.TopicsSet{}
 	moving.Each(func(m kadm.ListPartitionReassignmentsResponse) { set.Add(m.Topic, m.Partition) })
 	if len(set) == 0 || s.describe(ctx, client) != nil {

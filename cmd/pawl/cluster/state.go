@@ -125,6 +125,7 @@ func (q *quorum) silence(m member, now time.Time) string {
 	return ""
 }
 
+// describe sets the cluster id, the controller and the brokers from DescribeCluster.
 func (s *state) describe(ctx context.Context, client *kgo.Client) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true

@@ -92,7 +92,7 @@ func TestADrainedNodeHasNothingAndNobodyHasTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := drawState(t)
 		node := rapid.SampledFrom(s.brokers).Draw(t, "node").id
-		plan, err := s.emptied(node)
+		plan, err := s.planDrain(node)
 		var want, serving int
 		for _, b := range s.brokers {
 			if !b.fenced && b.id != node {
@@ -135,7 +135,7 @@ func TestADrainKeepsRacksApartAndSpreads(t *testing.T) {
 	for p := range int32(4) {
 		s.partitions = append(s.partitions, detail("t", p, 1, ids(1, 2, 3), ids(1, 2, 3)))
 	}
-	plan, err := s.emptied(3)
+	plan, err := s.planDrain(3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,12 +146,12 @@ func TestADrainKeepsRacksApartAndSpreads(t *testing.T) {
 	if !slices.Equal(to, ids(5, 6, 5, 6)) {
 		t.Errorf("they go to %v", to)
 	}
-	if _, err := s.emptied(9); err == nil {
+	if _, err := s.planDrain(9); err == nil {
 		t.Error("a node that is not there can be drained")
 	}
 	// What leaves already is left alone.
 	s.moving = kadm.ListPartitionReassignmentsResponses{"t": {0: {RemovingReplicas: ids(3)}}}
-	if plan, err := s.emptied(3); err != nil || len(plan) != 3 {
+	if plan, err := s.planDrain(3); err != nil || len(plan) != 3 {
 		t.Errorf("%d moves, %v", len(plan), err)
 	}
 }
@@ -160,7 +160,7 @@ func TestStraysAreLedByAnotherThanThePreferred(t *testing.T) {
 	s := &state{partitions: []kadm.PartitionDetail{
 		detail("a", 0, 1, ids(1, 2), ids(1, 2)), detail("a", 1, 1, ids(2, 1), ids(1)), detail("a", 2, -1, ids(2, 1), ids(1)),
 	}}
-	if got, want := s.strays(), []led{{Topic: "a", Partition: 1, Leader: 1, Preferred: 2}, {Topic: "a", Partition: 2, Leader: -1, Preferred: 2}}; !slices.Equal(got, want) {
+	if got, want := s.nonPreferredLeaders(), []leaderLine{{Topic: "a", Partition: 1, Leader: 1, Preferred: 2}, {Topic: "a", Partition: 2, Leader: -1, Preferred: 2}}; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
@@ -177,11 +177,11 @@ func TestVotersLag(t *testing.T) {
 }
 
 func TestNumbersOfNodes(t *testing.T) {
-	if got, err := numbers("3, 1,2"); err != nil || !slices.Equal(got, ids(3, 1, 2)) {
+	if got, err := parseNodeIDs("3, 1,2"); err != nil || !slices.Equal(got, ids(3, 1, 2)) {
 		t.Errorf("%v, %v", got, err)
 	}
 	for _, text := range []string{"", "1,", "1,1", "-1", "a"} {
-		if got, err := numbers(text); err == nil {
+		if got, err := parseNodeIDs(text); err == nil {
 			t.Errorf("%q is %v", text, got)
 		}
 	}

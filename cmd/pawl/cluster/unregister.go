@@ -32,7 +32,7 @@ the node still has replicas or a vote, which it keeps until pawl cluster drain a
 				if err != nil {
 					return err
 				}
-				if err := worded(resp.ErrorCode, resp.ErrorMessage); err != nil {
+				if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 					return err
 				}
 				for _, warning := range remainingRoles(ctx, client, node) {

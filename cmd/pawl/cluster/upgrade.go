@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// errBlocked is the negative result of cluster upgrade.
+// errBlocked is returned if a node or the controller prevents the upgrade.
 var errBlocked = errors.New("the upgrade is blocked")
 
 // upgradeResult is the output of cluster upgrade.

@@ -114,7 +114,7 @@ func addVoter(a *cli.App) *cobra.Command {
 		Example: "  pawl cluster voters add 4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "added", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
-				m, err := pick(q.observers, node, q.voters, "is already a voter")
+				m, err := findMember(q.observers, node, q.voters, "is already a voter")
 				if err != nil {
 					return err
 				}
@@ -129,7 +129,7 @@ func addVoter(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return worded(resp.ErrorCode, resp.ErrorMessage)
+				return responseError(resp.ErrorCode, resp.ErrorMessage)
 			})
 		},
 	}
@@ -141,10 +141,10 @@ func removeVoter(a *cli.App) *cobra.Command {
 		Example: "  pawl cluster voters remove 2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "removed", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
-				m, no := pick(q.voters, node, q.observers, "is not a voter")
-				if no != nil { // it may be an observer that is being promoted
+				m, notVoter := findMember(q.voters, node, q.observers, "is not a voter")
+				if notVoter != nil { // it may be an observer that is being promoted
 					var err error
-					if m, err = pick(q.observers, node, nil, ""); err != nil {
+					if m, err = findMember(q.observers, node, nil, ""); err != nil {
 						return err
 					}
 				}
@@ -154,30 +154,30 @@ func removeVoter(a *cli.App) *cobra.Command {
 				switch {
 				case err != nil:
 					return err
-				case no != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
-					return no
+				case notVoter != nil && resp.ErrorCode == kerr.VoterNotFound.Code:
+					return notVoter
 				}
-				return worded(resp.ErrorCode, resp.ErrorMessage)
+				return responseError(resp.ErrorCode, resp.ErrorMessage)
 			})
 		},
 	}
 }
 
-// pick finds node in of. If the node is in others instead, the error has the text
-// otherwise.
-func pick(of []member, node int32, others []member, otherwise string) (member, error) {
+// findMember returns node's entry in candidates. If the node is in others instead, the error reads "node
+// N" followed by complaint.
+func findMember(candidates []member, node int32, others []member, complaint string) (member, error) {
 	is := func(m member) bool { return m.id == node }
-	if i := slices.IndexFunc(of, is); i >= 0 {
-		return of[i], nil
+	if i := slices.IndexFunc(candidates, is); i >= 0 {
+		return candidates[i], nil
 	}
 	if slices.ContainsFunc(others, is) {
-		return member{}, fmt.Errorf("node %d %s: see pawl cluster voters", node, otherwise)
+		return member{}, fmt.Errorf("node %d %s: see pawl cluster voters", node, complaint)
 	}
 	return member{}, fmt.Errorf("node %d: no such node in the metadata quorum: see pawl cluster voters", node)
 }
 
-// worded returns the error for a code, with the broker's message if there is one.
-func worded(code int16, message *string) error {
+// responseError returns the error for a code, with the broker's message if there is one.
+func responseError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil {
 		err = cli.Because(err, *message)
@@ -185,6 +185,8 @@ func worded(code int16, message *string) error {
 	return err
 }
 
+// changeVoters parses the node argument, applies change to the current quorum, and prints the result. done
+// is the verb for the output, such as "added".
 func changeVoters(ctx context.Context, a *cli.App, node, done string, change func(context.Context, *kgo.Client, *quorum, int32) error) error {
 	n, err := strconv.ParseInt(node, 10, 32)
 	if err != nil || n < 0 {

@@ -12,6 +12,9 @@ import (
 	"strings"
 )
 
+// This file lets pawl run with an environment written for Bitnami's Kafka container image, by translating
+// that image's variables to configuration keys.
+
 // bitnamiPrefix begins the variables that Bitnami's image turns into keys.
 const bitnamiPrefix = "KAFKA_CFG_"
 
@@ -25,7 +28,8 @@ type bitnami struct {
 	credentials map[string]string
 	// certDirs are searched for the stores, in order.
 	certDirs []string
-	// secured is set if a variable for TLS or SASL selects the image's defaults.
+	// secured is set if the environment configures TLS, SASL or listeners in the image's way. The image's
+	// security defaults then apply.
 	secured bool
 }
 
@@ -64,6 +68,8 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 
 	settings := b.extract(variables)
 	inImage := variables[configDirVariable] != ""
+	// This is not a Bitnami setup if no variable was consumed above, unless pawl's own image finds a
+	// server.properties mounted at Bitnami's path.
 	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
 		return nil
 	}
@@ -114,8 +120,8 @@ func (b *bitnami) extract(variables map[string]string) []setting {
 	return slices.Concat(keys, overrides)
 }
 
-// keepUsedDataDir returns to the directory that applies without Bitnami's variables if only
-// that one has data. Releases that ignored the variables have used it.
+// keepUsedDataDir restores before, the log.dirs that applies without Bitnami's variables, if the node's
+// data is there and not in the new directory. Releases that ignored those variables wrote it there.
 func (l *loader) keepUsedDataDir(before setting) {
 	dir := l.text("log.dirs")
 	if !anyFormatted(before.value) || dir != before.value && anyFormatted(dir) {

@@ -25,8 +25,9 @@ var credentialVariables = []string{clientUsers, clientPasswords, interBrokerUser
 // account is a SASL user. from is the variable that has its password.
 type account struct{ user, password, from string }
 
-// secureBitnami derives the TLS and SASL keys that Bitnami's image writes. Keys that are
-// set stay. The image's default passwords are public, so they do not apply.
+// secureBitnami derives the TLS and SASL keys that the scripts of Bitnami's Kafka image would write from
+// its variables. It does not override keys that are set. The image's default passwords are public, so they
+// do not apply.
 func (l *loader) secureBitnami() error {
 	b := l.bitnami
 	if b == nil {
@@ -55,7 +56,7 @@ func (l *loader) secureBitnami() error {
 	return l.fillUsers(slices.DeleteFunc(listeners, func(name string) bool { return !l.protocol(name).SASL() }), interBroker, controller)
 }
 
-// fill sets a key that is not set.
+// fill applies s unless its key is already set. It warns if a variable of the user is ignored as a result.
 func (l *loader) fill(s setting) {
 	if old, set := l.values[s.key]; !set {
 		l.values[s.key] = s
@@ -143,10 +144,10 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 	return nil
 }
 
-// checkCredentialsAreUsed rejects users for whom no listener asks. The nodes' own
-// credentials are only a warning if other listeners use SASL.
+// checkCredentialsAreUsed rejects credentials for a listener that does not use SASL. listeners are those
+// that do. Unused inter-broker or controller credentials are only a warning if another listener uses SASL.
 func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, controller string) error {
-	used := []bool{ // for each pair of credentialVariables
+	used := []bool{ // client, inter-broker and controller: one for each pair of credentialVariables
 		slices.ContainsFunc(listeners, func(name string) bool { return name != controller }),
 		slices.Contains(listeners, interBroker), slices.Contains(listeners, controller),
 	}
@@ -195,7 +196,9 @@ func mechanismSet(list string) []string {
 
 var jaasEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
-// fillJAAS writes a listener's entry for each mechanism that needs one.
+// fillJAAS sets sasl.jaas.config of the listener with the given key prefix, for each PLAIN or SCRAM
+// mechanism that needs it. clients are the users that PLAIN accepts; node is the account, if any, with
+// which this node logs in.
 func (l *loader) fillJAAS(prefix, mechanisms string, clients, node []account) {
 	for _, mechanism := range mechanismSet(mechanisms) {
 		entry, accounts := "scram.ScramLoginModule required", node

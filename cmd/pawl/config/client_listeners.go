@@ -11,7 +11,7 @@ import (
 // Listener is a named client listener.
 type Listener struct {
 	Name              string
-	Listen, Advertise string // as in Serve
+	Listen, Advertise string // host:port to bind, and to publish to clients
 }
 
 // imageListeners is the default of pawl's container image.
@@ -28,10 +28,14 @@ func (l *loader) readListeners(s *Serve) error {
 	_, given := l.values["listeners"]
 	fromImage := from == fromEnvironment+"KAFKA_ADVERTISED_LISTENERS" || from == fromEnvironment+bitnamiPrefix+"ADVERTISED_LISTENERS"
 	switch {
+	// A single listener and a single advertised address belong together even if their names differ,
+	// because --listen and --advertise take no name.
 	case len(bound) == 1 && len(advertised) == 1 && (given || !fromImage) &&
 		(l.protocol(bound[0].name) == l.protocol(advertised[0].name) || from == "--advertise" && advertised[0].name == "PLAINTEXT"):
-		advertised[0].name = bound[0].name // the flags need no name
-	case len(advertised) > 0 && (!given || fromImage && l.text("listeners") == imageListeners): // as in Kafka's image
+		advertised[0].name = bound[0].name
+	// If listeners is unset or the image's default, bind each advertised port on all interfaces, as
+	// Kafka's image does.
+	case len(advertised) > 0 && (!given || fromImage && l.text("listeners") == imageListeners):
 		bound = nil
 		for _, e := range advertised {
 			_, port, _ := net.SplitHostPort(e.addr)
@@ -50,7 +54,7 @@ func (l *loader) readListeners(s *Serve) error {
 		if strings.HasPrefix(e.addr, ":") {
 			e.addr = hostname() + e.addr
 		}
-		if err := place(e.addr); err != nil && (len(all) > 1 || isSecure(l.protocol(e.name))) {
+		if err := checkDialable(e.addr); err != nil && (len(all) > 1 || isSecure(l.protocol(e.name))) {
 			return fmt.Errorf("%s: %w: advertised.listeners: %w", from, ErrValue, err)
 		}
 		all[i].Advertise = e.addr
@@ -71,7 +75,7 @@ func (l *loader) checkAdvertised(s *Serve) error {
 		return nil
 	}
 	if s.PeerListen != "" || s.hasOtherVoters() {
-		return fmt.Errorf("%s: %w: advertised.listeners: %w", l.values["advertised.listeners"].from, ErrValue, place(s.Advertise))
+		return fmt.Errorf("%s: %w: advertised.listeners: %w", l.values["advertised.listeners"].from, ErrValue, checkDialable(s.Advertise))
 	}
 	l.warnings = append(l.warnings, fmt.Sprintf("advertised.listeners: %s is not routable; advertising the address that each client connects to", s.Advertise))
 	if s.Advertise = ""; s.Listeners != nil {

@@ -38,10 +38,10 @@ var (
 type Serve struct {
 	DataDir   string          // metadata.log.dir, or the first of log.dirs
 	Listen    string          // host:port, of listeners; an empty host is every address
-	Advertise string          // host:port, of advertised.listeners; empty: the address a client came by
+	Advertise string          // host:port, of advertised.listeners; empty: the address that the client connected to
 	NodeID    metadata.NodeID // node.id
 	Rack      string          // broker.rack
-	ClusterID string          // cluster.id; empty: the data directory's, or a drawn one
+	ClusterID string          // cluster.id; empty: the data directory's, or a generated one
 	HTTP      string          // pawl.http.listen; empty: none
 	RecordDir string          // pawl.record.dir; empty: nothing is recorded
 
@@ -54,12 +54,12 @@ type Serve struct {
 	// Security has the TLS and SASL settings, including secrets.
 	Security map[string]string
 
-	PeerListen    string       // pawl.peer.listen; empty: the place that Controllers has for this node
-	PeerAdvertise string       // pawl.peer.advertise; empty: that place, or PeerListen; port 0: the bound port
+	PeerListen    string       // pawl.peer.listen; empty: this node's address in Controllers
+	PeerAdvertise string       // pawl.peer.advertise; empty: that address, or PeerListen; port 0: the bound port
 	Controllers   []Controller // controller.quorum.voters; empty: this node alone
 
 	BootstrapServers []string      // controller.quorum.bootstrap.servers, if the node joins through them
-	Role             metadata.Role // process.roles, as far as it applies
+	Role             metadata.Role // process.roles; empty: both broker and controller
 
 	MemoryMax             int64         // pawl.memory.max, in bytes
 	CheckpointBytes       int64         // pawl.checkpoint.bytes
@@ -76,13 +76,12 @@ type Serve struct {
 	LogSegmentBytes          int64 // log.segment.bytes
 	FetchMaxBytes            int64 // fetch.max.bytes
 
-	// Broker is everything that was set of what the node knows, for the node and
-	// for DescribeConfigs.
+	// Broker has the explicitly set keys that the broker core defines. DescribeConfigs reports them too.
 	Broker metadata.BrokerConfig
 	// HTTPServer is the pawl.http settings besides the address.
 	HTTPServer admin.Config
-	// HTTPFallback moves the HTTP server to a free port if the default one is taken. Kafka's
-	// files for several nodes on one machine do not set it.
+	// HTTPFallback moves the HTTP server to a free port if the default one is taken. Kafka configurations
+	// that run several nodes on one machine have no pawl.http.listen, so their ports would collide.
 	HTTPFallback bool
 	// Warnings are lines for the operator.
 	Warnings []string
@@ -91,7 +90,7 @@ type Serve struct {
 // Controller is a node that votes on the metadata log.
 type Controller struct {
 	ID   metadata.NodeID
-	Host string // where it listens for nodes
+	Host string // host of its peer listener
 	Port int32
 }
 
@@ -134,7 +133,7 @@ func (f *Flags) Register(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.set, "set", nil, "set a server.properties key, key=value; may be repeated")
 }
 
-// Load reads everything. environ is as os.Environ has it.
+// Load reads and validates the configuration from all sources. environ has the format of os.Environ.
 func (f *Flags) Load(environ []string) (Serve, error) {
 	variables := parseEnvironment(environ)
 	l := &loader{values: map[string]setting{}, imageClusterID: variables["CLUSTER_ID"]}
@@ -181,9 +180,11 @@ type loader struct {
 	values   map[string]setting
 	ignored  []string // keys of Kafka that have no meaning in pawl
 	warnings []string
-	// misleading describes settings that cannot be honored. See rejectMisleading.
+	// misleading describes settings that pawl cannot honor. They stop a new node, and are warnings on a
+	// node that has data.
 	misleading []string
-	// unprotected is checked once the listeners are known. See checkIgnoredSecurity.
+	// unprotected lists the ignored variables that ask for TLS or SASL. They are checked once the
+	// listeners are known.
 	unprotected []securityRequest
 
 	// listenerSettings is every value given for listeners and advertised.listeners,
@@ -208,6 +209,7 @@ func (l *loader) takeFile(namedBy, path string) error {
 	return l.take(settings)
 }
 
+// take validates settings and stores them, replacing earlier values of their keys.
 func (l *loader) take(settings []setting) error {
 	for _, s := range settings {
 		if s.key == "broker.id" {
@@ -255,10 +257,11 @@ func (l *loader) text(key string) string {
 }
 
 func (l *loader) int(key string) int64 {
-	n, _ := strconv.ParseInt(l.text(key), 10, 64) // Validate has seen it
+	n, _ := strconv.ParseInt(l.text(key), 10, 64) // take has validated it
 	return n
 }
 
+// serve builds the final configuration from the collected settings, and checks it as a whole.
 func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkProviders(), l.readDataDirs(&s)); err != nil {
 		return Serve{}, err
@@ -300,7 +303,7 @@ func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 		return Serve{}, fmt.Errorf("%w: pawl.memory.max is %d, but must be at least twice socket.request.max.bytes (%d)",
 			ErrValue, s.MemoryMax, s.SocketRequestMaxBytes)
 	}
-	s.Warnings = append(l.warnings, s.doubts()...)
+	s.Warnings = append(l.warnings, s.sanityWarnings()...)
 	if ignored := slices.Compact(slices.Sorted(slices.Values(l.ignored))); len(ignored) > 0 {
 		s.Warnings = append(s.Warnings, "ignoring Kafka settings that have no effect in pawl: "+strings.Join(ignored, ", "))
 	}

@@ -30,6 +30,8 @@ func (l *loader) readDataDirs(s *Serve) error {
 	switch i := slices.IndexFunc(paths, func(path string) bool { return samePath(path, first) }); {
 	case i >= 0:
 		paths = slices.Concat(paths[i:i+1], paths[:i], paths[i+1:])
+	// A dedicated controller has no partitions, so it uses only metadata.log.dir, unless log.dirs has
+	// data.
 	case l.text("process.roles") == "controller" && !slices.ContainsFunc(paths, host.Formatted):
 		paths, l.values["log.dirs"] = []string{first}, l.values[key]
 	case len(paths) == 1 && host.HoldsMetadataLog(paths[0]) && !host.HoldsMetadataLog(first):
@@ -75,8 +77,9 @@ func (s *Serve) formatted() bool {
 	return host.Formatted(s.DataDir) || slices.ContainsFunc(s.MoreDirs, host.Formatted)
 }
 
-// rejectMisleading stops a new node that has a misleading setting. A node that has data
-// starts with a warning, since it has run with that setting before.
+// rejectMisleading returns an error if a new node has a setting that pawl cannot honor
+// (loader.misleading). A node that has data starts with a warning, since it has run with that setting
+// before.
 func (l *loader) rejectMisleading(s *Serve) error {
 	if len(l.misleading) > 0 && !s.formatted() {
 		return fmt.Errorf("%w: %s", ErrUnsupported, l.misleading[0])

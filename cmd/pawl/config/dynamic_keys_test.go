@@ -22,7 +22,7 @@ func TestAlterConfigsKnowsEveryStaticKey(t *testing.T) {
 			keys[key] = value
 		}
 	}
-	for _, prefix := range families {
+	for _, prefix := range ignoredPrefixes {
 		keys[prefix+"x"] = ""
 	}
 	for _, d := range hostKeys {

@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/admin"
 )
 
+// httpServer returns the pawl.http settings, except for the address.
 func (l *loader) httpServer() admin.Config {
 	enabled := func(key string) bool { return strings.EqualFold(l.text(key), "true") }
 	return admin.Config{
@@ -21,6 +22,7 @@ func (l *loader) httpServer() admin.Config {
 	}
 }
 
+// httpAuthMode validates pawl.http.auth.
 func httpAuthMode(value string) error {
 	if value != "auto" && value != "required" {
 		return errors.New("want auto or required")
@@ -28,6 +30,7 @@ func httpAuthMode(value string) error {
 	return nil
 }
 
+// hostNames validates pawl.http.allowed.hosts.
 func hostNames(value string) error {
 	for name := range strings.SplitSeq(value, ",") {
 		if name = strings.TrimSpace(name); name != "*" && strings.ContainsAny(name, ":/* ") {

@@ -9,7 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-// criticalKeys are those whose absence forms a separate cluster.
+// This file decides what to do about KAFKA_ variables that are not configuration keys. Most get a warning,
+// but ignoring one must not silently leave a node unsecured or outside its cluster.
+
+// criticalKeys are the keys without which a node would form a separate cluster, so a misspelling is
+// serious.
 var criticalKeys = []string{bootstrapKey, votersKey}
 
 var (
@@ -55,8 +59,8 @@ func (l *loader) ignoreVariable(s setting) error {
 	return nil
 }
 
-// checkIgnoredSecurity rejects ignored variables that ask for TLS or SASL. A node that has
-// data starts with a warning only if other settings secure it.
+// checkIgnoredSecurity rejects ignored variables that ask for TLS or SASL. If other settings secure a
+// client listener, the variable stops only a new node. It also enforces ALLOW_PLAINTEXT_LISTENER=no.
 func (l *loader) checkIgnoredSecurity(s *Serve) error {
 	secure := func(c Listener) bool { return isSecure(l.protocol(c.Name)) }
 	listeners := s.clientListeners()

@@ -37,7 +37,7 @@ var hostKeys = []*metadata.ConfigDef{
 		Doc: "Serve HTTPS, with the ssl settings and their overrides under listener.name.http."},
 	{Name: "pawl.memory.max", Type: metadata.LongConfig, Default: "268435456", Check: positive,
 		Doc: "Maximum memory held by in-flight requests, in bytes. It must be at least twice socket.request.max.bytes, and the default grows to that."},
-	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: place,
+	{Name: "pawl.peer.advertise", Type: metadata.StringConfig, Check: checkDialable,
 		Doc: "Address published to other nodes, as host:port. Defaults to this node's entry in controller.quorum.voters, else to the advertised controller listener or pawl.peer.listen."},
 	{Name: "pawl.peer.listen", Type: metadata.StringConfig, Check: hostPort,
 		Doc: "Listener for other nodes, as host:port. It has [a default](#running-kafkas-configurations) in a cluster. Unless it is [secured](security.md), only the cluster's nodes should be able to reach it."},
@@ -47,15 +47,17 @@ var hostKeys = []*metadata.ConfigDef{
 		Doc: "Maximum total size of the recordings, in bytes. Those of earlier runs are deleted first, oldest first; then recording stops."},
 }
 
-// families are prefixes of Kafka's keys that have no meaning in pawl, unless a table has them.
-var families = []string{
+// ignoredPrefixes are prefixes of Kafka keys that pawl accepts and ignores, except for keys that it
+// defines.
+var ignoredPrefixes = []string{
 	"alter.config.policy.", "client.quota.callback.", "config.providers.", "create.topic.policy.", "delegation.token.",
 	"errors.deadletterqueue.", "group.share.", "group.streams.", "internal.metadata.", "kafka.metrics.", "leader.imbalance.",
 	"metadata.log.", "metadata.max.", "metrics.", "password.encoder.", "remote.fetch.", "remote.list.", "remote.log.",
 	"rlmm.config.", "rsm.config.", "share.coordinator.", "share.fetch.", "telemetry.", "zookeeper.",
 }
 
-// find returns a key's definition. def is nil for a key that only matches one of families.
+// find returns a key's definition. def is nil for a known key without one, such as a security key or one
+// with an ignored prefix.
 func find(name string) (def *metadata.ConfigDef, known bool) {
 	for _, table := range [][]*metadata.ConfigDef{hostKeys, metadata.BrokerConfigs()} {
 		for _, d := range table {
@@ -64,7 +66,7 @@ func find(name string) (def *metadata.ConfigDef, known bool) {
 			}
 		}
 	}
-	return nil, security.Owns(name) || strings.HasPrefix(name, "listener.name.") || missingProtection(name) != "" || slices.ContainsFunc(families, func(f string) bool { return strings.HasPrefix(name, f) })
+	return nil, security.Owns(name) || strings.HasPrefix(name, "listener.name.") || missingProtection(name) != "" || slices.ContainsFunc(ignoredPrefixes, func(f string) bool { return strings.HasPrefix(name, f) })
 }
 
 // isHostKey reports whether a key is absent from the node's table.

@@ -50,17 +50,17 @@ func hostPort(addr string) error {
 	return nil
 }
 
-// place checks that addr is a host:port that can be dialed.
-func place(addr string) error {
+// checkDialable checks that addr is empty or a host:port that can be dialed.
+func checkDialable(addr string) error {
 	if addr == "" {
 		return nil
 	}
-	_, _, err := splitPlace(addr)
+	_, _, err := splitDialable(addr)
 	return err
 }
 
-// splitPlace splits an address that can be dialed into its host and port.
-func splitPlace(addr string) (host string, port int32, err error) {
+// splitDialable splits an address that can be dialed into its host and port.
+func splitDialable(addr string) (host string, port int32, err error) {
 	if err := hostPort(addr); err != nil {
 		return "", 0, err
 	}
@@ -86,7 +86,7 @@ func parseControllers(text string) (controllers []Controller, err error) {
 		if !ok || err != nil || n < 0 || addr == "" {
 			return nil, fmt.Errorf("%q, want id@host:port, separated by commas", one)
 		}
-		host, port, err := splitPlace(addr)
+		host, port, err := splitDialable(addr)
 		if err != nil {
 			return nil, err
 		}
@@ -109,7 +109,7 @@ func parseControllers(text string) (controllers []Controller, err error) {
 // maxControllers is the maximum size of the metadata quorum.
 const maxControllers = 9
 
-// clusterID checks a cluster's id.
+// clusterID validates a cluster id, which may be empty.
 func clusterID(id string) error {
 	if p, err := base64.RawURLEncoding.DecodeString(id); id != "" && (err != nil || len(p) != 16) {
 		return fmt.Errorf("%q, want 22 characters of URL-safe base64, such as %s", id, "MkU3OEVBNTcwNTJENDM2Qg")
@@ -130,8 +130,8 @@ func (s *Serve) checkCluster() error {
 	return fmt.Errorf("%w: node %d is not in controller.quorum.voters, so it has no peer listener: set --peer-listen", ErrValue, s.NodeID)
 }
 
-// doubts returns warnings about settings that are valid but probably unintended.
-func (s *Serve) doubts() (lines []string) {
+// sanityWarnings returns warnings about settings that are valid but probably unintended.
+func (s *Serve) sanityWarnings() (lines []string) {
 	if n := len(s.Controllers); n > 0 && n%2 == 0 {
 		lines = append(lines, fmt.Sprintf("%d controllers tolerate no more failures than %d: use an odd number", n, n-1))
 	}

@@ -32,7 +32,7 @@ func Markdown() string {
 			rejected = append(rejected, fmt.Sprintf("| `%s`, except at its default | %s. |", d.Name, d.Doc))
 		}
 	}
-	for _, prefix := range families {
+	for _, prefix := range ignoredPrefixes {
 		prefixes = append(prefixes, code(prefix))
 	}
 	var secure, javaOnly []string

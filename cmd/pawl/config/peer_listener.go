@@ -12,6 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// pawl's nodes exchange both quorum and replication traffic on one peer listener. This file derives it
+// from a configuration written for Kafka, usually from the controller listener.
+
 // readPeerListener derives the peer listener from Kafka's listeners, unless it is set.
 func (l *loader) readPeerListener(s *Serve) {
 	bound, advertised := l.controllerAddress("listeners"), l.controllerAddress("advertised.listeners")
@@ -19,6 +22,7 @@ func (l *loader) readPeerListener(s *Serve) {
 	if dedicated {
 		s.Listen = "127.0.0.1:0" // Kafka's dedicated controllers have no client listener
 	}
+	// own is this node's index among the voters, or -1. alone means that no other voter is configured.
 	own := slices.IndexFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
 	alone := len(l.otherBootstrapServers(s)) == 0 && !s.hasOtherVoters()
 	switch {
@@ -29,8 +33,9 @@ func (l *loader) readPeerListener(s *Serve) {
 		}
 	case dedicated:
 		s.PeerListen = bound
-	case own >= 0 && portOf(bound) != strconv.Itoa(int(s.Controllers[own].Port)): // it listens at the voter's address
-	case !alone || l.opensAlone(s):
+	// The ports differ: leave PeerListen empty, so that the node listens at its address in the voter list.
+	case own >= 0 && portOf(bound) != strconv.Itoa(int(s.Controllers[own].Port)):
+	case !alone || l.soleVoterListens(s):
 		s.PeerListen = bound
 	}
 	if own < 0 && bound != "" && s.PeerListen == bound && s.PeerAdvertise == "" {
@@ -71,17 +76,17 @@ func (l *loader) checkControllerListeners() error {
 	return nil
 }
 
-// opensAlone reports whether the only voter opens its controller listener, so that brokers
-// can join. A secured node does not, because the peer listener would bypass its security,
-// nor does one that advertises the address of each connection.
-func (l *loader) opensAlone(s *Serve) bool {
+// soleVoterListens reports whether the only voter opens its controller listener, so that brokers can join.
+// A secured node does not, because the peer listener would bypass its security. Nor does a node without a
+// fixed advertised address.
+func (l *loader) soleVoterListens(s *Serve) bool {
 	return l.text(votersKey)+l.text(bootstrapKey) != "" && l.text("authorizer.class.name") == "" &&
 		!slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return isSecure(l.protocol(e.name)) }) &&
 		!slices.ContainsFunc(s.clientListeners(), func(c Listener) bool { return isWildcard(cmp.Or(c.Advertise, c.Listen)) })
 }
 
-// useFreePeerPort gives one of Kafka's brokers, which have no controller listener, a peer
-// listener on the host of the inter-broker listener.
+// useFreePeerPort gives a broker-only node, which in Kafka has no controller listener, a peer listener on
+// a free port of the inter-broker listener's host.
 func (l *loader) useFreePeerPort(s *Serve) {
 	clients := s.clientListeners()
 	name := cmp.Or(l.text("inter.broker.listener.name"), l.values["security.inter.broker.protocol"].value, "PLAINTEXT")

@@ -75,7 +75,7 @@ func (l *loader) readBootstrapServers(s *Serve) {
 	}
 	var remedy string
 	switch {
-	case slices.ContainsFunc(others, func(server string) bool { return place(server) != nil }):
+	case slices.ContainsFunc(others, func(server string) bool { return checkDialable(server) != nil }):
 		remedy = "write each server as host:port"
 	case len(s.Controllers) > 0:
 		remedy = "remove controller.quorum.voters"
@@ -104,7 +104,8 @@ func (l *loader) checkZooKeeper(s *Serve) {
 	}
 }
 
-// checkCordon rejects a static cordon, which the controller would not know of.
+// checkCordon rejects a cordon (which keeps new replicas off a node) in the static configuration, because
+// the controller would not know of it.
 func (l *loader) checkCordon() error {
 	if s, ok := l.values[metadata.CordonConfig]; ok {
 		return fmt.Errorf("%s: %w: %s can only be set dynamically; use pawl cluster cordon", s.from, ErrUnsupported, s.key)

@@ -20,7 +20,8 @@ const (
 	renewBefore         = 60 * 24 * time.Hour
 )
 
-// certificatesValid reports whether those of an earlier run can be kept.
+// certificatesValid reports whether the certificates of an earlier run cover hosts and stay valid for at
+// least renewBefore.
 func certificatesValid(caFile, keyStore string, hosts []string) bool {
 	ca, caErr := os.ReadFile(caFile)
 	pair, err := tls.LoadX509KeyPair(keyStore, keyStore)

@@ -79,9 +79,9 @@ func (ch *chaos) release(target *process) {
 // willRestart reports whether a node is down, or going down, only for the current fault.
 func (ch *chaos) willRestart() bool { return ch.phase == faultActive && ch.fault.endsProcess() }
 
-// caused reports whether the fault explains an exit. That includes a node that Ctrl-C
-// reaches while it has no signal handler, because it is starting or already stopping.
-func (ch *chaos) caused(d death, stopping bool) bool {
+// caused reports whether the injected fault explains a node's exit. During shutdown that includes the
+// fault's target dying of a signal: while it restarts or stops, it may have no signal handler.
+func (ch *chaos) caused(d processExit, stopping bool) bool {
 	var exit *exec.ExitError
 	signalled := errors.As(d.err, &exit) && !exit.Exited()
 	return d.node == ch.fault.node && (ch.willRestart() || stopping && ch.fault.endsProcess() && signalled)

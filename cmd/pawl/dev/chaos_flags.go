@@ -13,8 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 )
 
-// proxiedPorts is the offset of the peer listeners while proxies hold the usual peer
-// ports. The advertised addresses stay the same, so a data directory works either way.
+// proxiedPorts is the offset from a node's client port to its real peer listener while a proxy, which
+// injects network partitions, holds the usual peer port. The advertised addresses stay the same, so a data
+// directory works with and without --chaos.
 const proxiedPorts = 150
 
 type chaosFlags struct {

@@ -52,7 +52,7 @@ func TestInterruptDuringChaosIsClean(t *testing.T) {
 			nodes, _ := plan(1, "127.0.0.1:9092", t.TempDir())
 			ctx, interrupt := context.WithCancel(t.Context())
 			var log string
-			c := &cluster{program: self, nodes: nodes, out: io.Discard, log: &prefixed{w: lineFunc(func(line string) {
+			c := &cluster{program: self, nodes: nodes, out: io.Discard, log: &prefixedLog{w: lineFunc(func(line string) {
 				if log += line; strings.Count(log, "chaos: "+event) == 2 {
 					interrupt()
 				}

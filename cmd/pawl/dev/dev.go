@@ -55,7 +55,7 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 			if err != nil {
 				return fmt.Errorf("locate the pawl executable: %w", err)
 			}
-			c := &cluster{program: self, nodes: nodes, set: set, log: &prefixed{w: a.Err}, out: a.Out, json: asJSON}
+			c := &cluster{program: self, nodes: nodes, set: set, log: &prefixedLog{w: a.Err}, out: a.Out, json: asJSON}
 			if secure {
 				if c.security, err = secureNodes(nodes, dataDir); err != nil {
 					return fmt.Errorf("--secure: %w", err)
@@ -85,7 +85,7 @@ type cluster struct {
 	program  string
 	nodes    []node
 	set      []string
-	log      *prefixed
+	log      *prefixedLog
 	out      io.Writer
 	json     bool
 	security *securityFiles // nil without --secure
@@ -107,7 +107,7 @@ func (c *cluster) run(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	c.running = map[int]*process{}
-	ready, ended := make(chan int), make(chan death)
+	ready, ended := make(chan int), make(chan processExit)
 	launch := func(i int) {
 		p, err := start(c.program, arguments(c.nodes, i, c.set), i, c.log)
 		if err != nil {
@@ -126,7 +126,7 @@ func (c *cluster) run(ctx context.Context) error {
 		select {
 		case i := <-ready:
 			c.running[i].ready = true
-			c.tell()
+			c.announceIfReady()
 		case d := <-ended:
 			c.died(d)
 		case <-asked:
@@ -152,7 +152,7 @@ func (c *cluster) stop(err error) {
 	}
 }
 
-// killLate kills the nodes that did not shut down in time.
+// killLate kills the nodes that did not shut down in time. It does nothing unless the cluster is stopping.
 func (c *cluster) killLate() {
 	for i, p := range c.running {
 		if c.stopping {
@@ -163,7 +163,7 @@ func (c *cluster) killLate() {
 }
 
 // died handles the exit of a node.
-func (c *cluster) died(d death) {
+func (c *cluster) died(d processExit) {
 	delete(c.running, d.node)
 	if c.chaos.caused(d, c.stopping) {
 		c.log.say("chaos: node %d exited (%v)", d.node+1, d.why())
@@ -178,7 +178,7 @@ func (c *cluster) died(d death) {
 		c.failed = errors.New("all nodes have exited; see the log above")
 		return
 	}
-	c.tell() // it may have been the last one that was not ready
+	c.announceIfReady() // it may have been the last one that was not ready
 }
 
 // commandLine returns the command that starts a node manually.
@@ -186,8 +186,8 @@ func (c *cluster) commandLine(i int) string {
 	return strings.Join(append([]string{"pawl"}, arguments(c.nodes, i, c.set)...), " ")
 }
 
-// tell prints the addresses once, when all running nodes are ready.
-func (c *cluster) tell() {
+// announceIfReady prints the addresses once, when all running nodes are ready.
+func (c *cluster) announceIfReady() {
 	if c.told || c.stopping || !c.allReady() {
 		return
 	}

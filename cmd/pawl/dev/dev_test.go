@@ -82,7 +82,7 @@ func run(t *testing.T, how string, asJSON bool) (out, log string, err error) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	done := make(chan error, 1)
-	c := &cluster{program: self, nodes: nodes, log: &prefixed{w: stderr}, out: stdout, json: asJSON}
+	c := &cluster{program: self, nodes: nodes, log: &prefixedLog{w: stderr}, out: stdout, json: asJSON}
 	go func() { done <- c.run(ctx) }()
 	select {
 	case <-stdout.some:
@@ -145,7 +145,7 @@ func TestProgramThatIsNotThereIsAnError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{program: "/nonexistent/pawl", nodes: nodes, log: &prefixed{w: io.Discard}, out: io.Discard}
+	c := &cluster{program: "/nonexistent/pawl", nodes: nodes, log: &prefixedLog{w: io.Discard}, out: io.Discard}
 	if err := c.run(t.Context()); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%v", err)
 	}
@@ -198,7 +198,7 @@ func TestCommandLineThatMakesNoSense(t *testing.T) {
 
 func TestLinesOfProcessesStayWhole(t *testing.T) {
 	var out bytes.Buffer
-	p := &prefixed{w: &out}
+	p := &prefixedLog{w: &out}
 	one, two := p.of(1), p.of(2)
 	fmt.Fprint(one, "a")
 	fmt.Fprint(two, "x\ny\n")

@@ -20,20 +20,20 @@ type process struct {
 	ready bool // it has printed "ready"
 }
 
-// death reports the exit of a process.
-type death struct {
+// processExit reports the exit of a process.
+type processExit struct {
 	node int
 	err  error // nil if clean shutdown
 }
 
-func (d death) why() string {
+func (d processExit) why() string {
 	if d.err == nil {
 		return "clean shutdown"
 	}
 	return d.err.Error()
 }
 
-func start(program string, args []string, index int, log *prefixed) (*process, error) {
+func start(program string, args []string, index int, log *prefixedLog) (*process, error) {
 	p := &process{index: index, cmd: exec.Command(program, args...), lines: log.of(index + 1)}
 	p.cmd.SysProcAttr = attributes()
 	p.cmd.Stderr = p.lines
@@ -46,7 +46,7 @@ func start(program string, args []string, index int, log *prefixed) (*process, e
 }
 
 // watch reports when the process becomes ready and when it exits.
-func (p *process) watch(ready chan<- int, ended chan<- death) {
+func (p *process) watch(ready chan<- int, ended chan<- processExit) {
 	for s := bufio.NewScanner(p.out); s.Scan(); {
 		if s.Text() == "ready" {
 			ready <- p.index
@@ -57,7 +57,7 @@ func (p *process) watch(ready chan<- int, ended chan<- death) {
 	if err != nil {
 		err = fmt.Errorf("node %d: %w", p.index+1, err)
 	}
-	ended <- death{p.index, err}
+	ended <- processExit{p.index, err}
 }
 
 // stop requests a clean shutdown.
@@ -65,25 +65,26 @@ func (p *process) stop() { p.cmd.Process.Signal(syscall.SIGTERM) }
 
 func (p *process) kill() { p.cmd.Process.Signal(os.Kill) }
 
-// prefixed interleaves the output of several processes by whole lines, each prefixed with
-// its source.
-type prefixed struct {
+// prefixedLog interleaves the output of several processes by whole lines, each prefixed with its source.
+type prefixedLog struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
 // say logs a line from pawl dev itself.
-func (p *prefixed) say(format string, args ...any) {
+func (p *prefixedLog) say(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fmt.Fprintf(p.w, "dev    | "+format+"\n", args...)
 }
 
-func (p *prefixed) of(node int) *line { return &line{to: p, prefix: fmt.Sprintf("node %d | ", node)} }
+func (p *prefixedLog) of(node int) *line {
+	return &line{to: p, prefix: fmt.Sprintf("node %d | ", node)}
+}
 
 // line is the line-buffered writer of one process.
 type line struct {
-	to     *prefixed
+	to     *prefixedLog
 	prefix string
 	begun  []byte // the incomplete last line
 }

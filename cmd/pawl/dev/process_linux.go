@@ -2,8 +2,8 @@ package dev
 
 import "syscall"
 
-// attributes keep ctrl-C to this process, which passes it on, and end the nodes
-// with it however it ends.
+// attributes puts a node in its own process group, so that Ctrl-C reaches only pawl dev, which then stops
+// the nodes. The node also gets SIGTERM if pawl dev dies.
 func attributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }

@@ -4,5 +4,6 @@ package dev
 
 import "syscall"
 
-// attributes keep ctrl-C to this process, which passes it on.
+// attributes puts a node in its own process group, so that Ctrl-C reaches only pawl dev, which then stops
+// the nodes.
 func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

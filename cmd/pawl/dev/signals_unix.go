@@ -7,4 +7,5 @@ import (
 	"syscall"
 )
 
+// The signals with which --chaos pauses and resumes a node.
 var pauseSignal, resumeSignal os.Signal = syscall.SIGSTOP, syscall.SIGCONT

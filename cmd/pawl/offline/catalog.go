@@ -33,8 +33,8 @@ func readCatalog(fsys vfs.FS) catalog {
 	return catalog{image: d.Image, node: d.Node(), inCluster: inCluster}
 }
 
-// assigned reports whether a log belongs in a directory. first says that the directory has the
-// metadata log.
+// assigned reports whether the metadata assigns a log to the directory dir. first is true for the
+// directory with the metadata log, which also holds the logs that have no assignment.
 func (c catalog) assigned(id storage.LogID, dir host.Identity, first bool) bool {
 	assigned := c.image.AssignedDir(c.node, id.Topic, id.Partition)
 	return assigned == dir.Bytes() || first && assigned == metadata.DirID{}

@@ -16,8 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// errFound is the negative result of a check; the findings are its text.
-var errFound = errors.New("the data directory is corrupt")
+// errCorrupt makes pawl check exit with 1 when it has findings.
+var errCorrupt = errors.New("the data directory is corrupt")
 
 // Check is `pawl check`.
 func Check(a *cli.App) *cobra.Command {
@@ -48,7 +48,7 @@ file is named with its directory.`,
 				}{len(found) == 0, append([]storage.Finding{}, found...)})
 			}
 			if err == nil && len(found) > 0 {
-				err = fmt.Errorf("%s: %w (findings: %d)", strings.Join(corrupt, ", "), errFound, len(found))
+				err = fmt.Errorf("%s: %w (findings: %d)", strings.Join(corrupt, ", "), errCorrupt, len(found))
 			}
 			return err
 		},

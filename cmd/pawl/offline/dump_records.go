@@ -25,6 +25,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file implements `pawl dump --records`. It reads logs through a salvage plan (storage.Salvage),
+// which locates the intact batches of a possibly corrupt directory without changing it.
+
 // maxPayloadBytes bounds the decompressed records of one batch.
 const maxPayloadBytes = 1<<31 - 1
 
@@ -34,7 +37,7 @@ var errIncomplete = errors.New("the export is incomplete, because corrupt or mis
 type recordFlags struct {
 	topic     string
 	partition int32 // negative for all
-	undecided bool
+	undecided bool  // include transactions whose outcome is unknown
 }
 
 // An exporter prints records as JSON lines, and reports on stderr what it leaves out.
@@ -109,8 +112,8 @@ type foundLog struct {
 	assigned bool // the metadata names this directory
 }
 
-// findLogs returns the selected logs. An interrupted move leaves a log in two directories, of which
-// the assigned one counts, or else the one that ends later.
+// findLogs returns the selected logs. An interrupted move leaves a log in two directories; the copy that
+// the metadata assigns is used, or else the one that ends later.
 func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 	positions := map[storage.LogID]int{}
 	for i, d := range dirs {
@@ -188,7 +191,8 @@ func (e *exporter) exportSegment(path string) error {
 	return err
 }
 
-// exportSegmentOf reports false if the directory is unusable, or the segment is no part of its log.
+// exportSegmentOf exports a segment as part of its log in the data directory dir. It reports false if the
+// directory is unusable, or the segment is not part of that log.
 func (e *exporter) exportSegmentOf(dir string, segment *singleSegmentFS) (found bool, err error) {
 	fsys, unlock, err := openForExport(dir)
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 // metaName is the file that makes a directory a data directory.
 const metaName = "meta.properties"
 
-// identityName is its checksummed copy.
+// identityName is the checksummed copy of meta.properties.
 const identityName = "identity"
 
 // maxOpenFiles is small because these commands read one segment at a time.
@@ -90,7 +90,7 @@ For a node with several directories, separate them by commas; topic names come f
 	return cmd
 }
 
-// locate splits a path into its data directory and the name in there.
+// locate returns the data directory that contains path, and path relative to it.
 func locate(path string) (root, name string, err error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
@@ -107,7 +107,7 @@ func locate(path string) (root, name string, err error) {
 	}
 }
 
-// describeQuorum says what a record of the metadata log is.
+// describeQuorum formats an entry of the metadata log.
 func describeQuorum(b []byte) string {
 	return quorum.Describe(b, func(data []byte) string {
 		records, err := metadata.Decode(data)
@@ -122,7 +122,7 @@ func describeQuorum(b []byte) string {
 	})
 }
 
-// reason is what is wrong with a path, without the path.
+// reason strips the path from a file system error, for messages that already name it.
 func reason(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {

@@ -17,6 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file has the two plans of `pawl recover quorum`. A survivor is a node that still has its metadata
+// log after a majority of the voters has lost theirs.
+
 // metadataLog describes a node's metadata log, so that an operator can compare survivors.
 type metadataLog struct {
 	ClusterID string          `json:"clusterId"`

@@ -14,6 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 )
 
+// This file is the safety check of `pawl recover quorum`: it asks the running nodes whether the quorum is
+// really lost.
+
 // runningNodes is what the other nodes say about the quorum of a stopped node.
 type runningNodes struct {
 	node      *survivor.Directory

@@ -40,14 +40,15 @@ func openReadOnly(path string) (vfs.File, error) {
 type singleSegmentFS struct {
 	vfs.FS
 	path string
-	name string // in logs
+	name string // the file name under which it appears in logs/
 	base record.Offset
 	size int64
 }
 
 var segmentName = regexp.MustCompile(`^[0-9a-f]{32}-(?:0|[1-9]\d{0,8})\.(0\d{19})\.(0|[1-9]\d{0,9})\.log$`)
 
-// newSingleSegmentFS takes the base offset of a renamed segment from its first batch.
+// newSingleSegmentFS wraps the segment file at path. If the file was renamed, its base offset is taken
+// from its first batch.
 func newSingleSegmentFS(path string) (*singleSegmentFS, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -37,8 +37,9 @@ type recoveryPlan interface {
 	apply() (next string, err error)
 }
 
-// A planner inspects the locked data directories of a node, and changes nothing. The first has the
-// metadata log, if any has. Its error names a directory, and rejects the recovery.
+// planner inspects the locked data directories of a node and returns a plan, without changing anything.
+// The directory with the metadata log, if any, is first. An error rejects the recovery, and must name the
+// directory.
 type planner func(dirs []directory) (recoveryPlan, error)
 
 var errNotConfirmed = errors.New("not confirmed, and nothing was changed; enter yes, or add --yes")

@@ -83,7 +83,8 @@ type offsetRange struct {
 	Last  record.Offset `json:"last"`
 }
 
-// planLogs plans the recovery of one directory. first says that c was read from it.
+// planLogs plans the recovery of one directory. first is true if c was read from that directory. lastCopy
+// is the flag --last-copy.
 func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 	dir, fsys := d.path, d.files
 	identity, err := host.ReadIdentity(fsys)
@@ -136,7 +137,8 @@ func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salv
 			return fmt.Errorf("%s: the metadata has no topic for logs/%s.*; move those files away", mixed, id)
 		}
 	}
-	// A checkpoint that fits its journal and has a known log is this node's, whatever else it lists.
+	// A checkpoint that is consistent with its journal and lists a log of this cluster is this node's,
+	// even if it also lists unknown logs.
 	ownCheckpoint := salvage.Cause == nil && slices.ContainsFunc(salvage.Logs, func(l storage.SalvagedLog) bool { return !c.foreign(l.ID) })
 	for _, l := range salvage.Logs {
 		if c.foreign(l.ID) && l.HasFiles {
@@ -155,14 +157,15 @@ func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) erro
 		return nil
 	}
 	if c.image.Deleted(l.ID.Topic) {
-		return nil // the start removes it
+		return nil // the node deletes this log when it starts
 	}
 	loss := partitionLoss{id: l.ID, Topic: c.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
 		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: c.inCluster}
 	if state, ok := c.image.Partition(l.ID.Topic, l.ID.Partition); ok {
 		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{c.node})
 	}
-	// Gap batches in place of records that another replica has would make the two differ.
+	// Rebuilding fills lost offsets with empty gap batches. If another replica still has those records,
+	// the two would diverge, so such a log is left to be copied from the leader.
 	loss.Rebuilt = !loss.Replicated || lastCopy || len(l.Lost) == 0
 	for _, r := range l.Lost {
 		loss.Lost = append(loss.Lost, offsetRange{r.From, r.To - 1})

@@ -29,6 +29,8 @@ type outcomes struct {
 func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, error) {
 	o := &outcomes{aborted: map[record.ProducerID][]transactionRange{}, undecided: map[record.ProducerID][]transactionRange{}}
 	open, next := map[record.ProducerID]transactionRange{}, l.Start
+	// abandon marks all open transactions as undecided. lost means that offsets are missing here, which
+	// may have held their markers.
 	abandon := func(lost bool) {
 		for _, t := range slices.SortedFunc(maps.Values(open), func(a, b transactionRange) int { return cmp.Compare(a.First, b.First) }) {
 			if o.undecided[t.Producer] = append(o.undecided[t.Producer], t); lost {

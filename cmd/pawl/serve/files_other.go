@@ -4,5 +4,5 @@ package serve
 
 import "math"
 
-// openFiles is how many files this process may have open: nobody says here.
+// openFiles returns the open file limit, which is treated as unlimited on this platform.
 func openFiles() uint64 { return math.MaxUint64 }

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
+// This file tunes Go's garbage collector for a broker.
+
 const (
 	// ballastBytes is the size of an unused allocation that a busy broker keeps. Go collects
 	// whenever the heap has doubled, which for a small heap is hundreds of times a second.
@@ -17,14 +19,13 @@ const (
 	// requests in flight.
 	ballastBytes = 32 << 20
 	minGCPercent = 25
-	// busyBytes is how much a busy broker allocates in memoryEvery, at least.
+	// busyBytes is the allocation per tuneInterval at which a broker counts as busy.
 	busyBytes = 4 << 20
-	// memoryBeside is what a broker may use beside its requests before it collects
-	// more often, in bytes.
-	memoryBeside = 512 << 20
-	// memoryEvery is how often a broker looks at what it does.
-	memoryEvery = 500 * time.Millisecond
-	// idleAfter is how long a broker does nothing before it gives memory back.
+	// headroomBytes is how far the soft memory limit lies above the request memory.
+	headroomBytes = 512 << 20
+	// tuneInterval is how often tuneMemory samples the broker's activity.
+	tuneInterval = 500 * time.Millisecond
+	// idleAfter is how long a broker must be idle before it returns memory to the operating system.
 	idleAfter = 10 * time.Second
 )
 
@@ -32,7 +33,7 @@ const (
 // that a large broker does not collect continuously, but leaves a quarter of the
 // cgroup's limit to the page cache, socket buffers and the binary.
 func softLimit(requestBytes, cgroupBytes, liveBytes int64) int64 {
-	limit := max(requestBytes+memoryBeside, 2*liveBytes)
+	limit := max(requestBytes+headroomBytes, 2*liveBytes)
 	if cgroupBytes > 0 {
 		limit = min(limit, cgroupBytes/4*3)
 	}
@@ -47,41 +48,42 @@ func limitMemory(o options) {
 	debug.SetMemoryLimit(softLimit(o.broker.TCP.RequestMemory, o.cgroupBytes, int64(runtimeBytes("/gc/heap/live:bytes"))))
 }
 
-// A ballast is kept from when the broker is busy until it has not been for idleAfter.
+// ballast holds the unused allocation of ballastBytes. It is allocated when the broker becomes busy, and
+// dropped once the broker has not been busy for idleAfter.
 type ballast struct {
 	memory    []byte
-	allocated uint64 // by the process, at the last update
-	calm      time.Duration
+	allocated uint64        // by the process, at the last update
+	sinceBusy time.Duration // time since the broker was last busy
 }
 
-// update is called every memoryEvery with the bytes that the process has allocated.
+// update is called every tuneInterval with the total bytes that the process has allocated.
 func (b *ballast) update(allocated uint64) {
 	busy := allocated >= b.allocated+busyBytes
-	b.allocated, b.calm = allocated, b.calm+memoryEvery
+	b.allocated, b.sinceBusy = allocated, b.sinceBusy+tuneInterval
 	switch {
 	case busy && b.memory == nil:
-		b.memory, b.allocated, b.calm = make([]byte, ballastBytes), allocated+ballastBytes, 0
+		b.memory, b.allocated, b.sinceBusy = make([]byte, ballastBytes), allocated+ballastBytes, 0
 	case busy:
-		b.calm = 0
-	case b.calm >= idleAfter:
+		b.sinceBusy = 0
+	case b.sinceBusy >= idleAfter:
 		b.memory = nil
 	}
 }
 
-// gcPercent returns the GOGC that lets the heap grow by the ballast and by the part that
-// has pointers. The rest is mostly request frames, which cost a collection nothing.
+// gcPercent returns the GOGC that lets the heap grow, between collections, by ballastBytes plus the size
+// of its part that has pointers. The rest is mostly request frames, which the collector does not scan.
 func gcPercent(scannableBytes, liveBytes uint64) int {
 	return int(min(max(100*(scannableBytes+ballastBytes)/max(liveBytes, 1), minGCPercent), 100))
 }
 
-// tuneMemory paces the garbage collector, unless the environment does, and returns
-// memory to the operating system whenever the broker becomes idle, until ctx ends.
+// tuneMemory runs until ctx ends. It adjusts the memory limit and GOGC, unless the environment sets them,
+// and returns memory to the operating system whenever the broker becomes idle.
 func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
-	tick := time.NewTicker(memoryEvery)
+	tick := time.NewTicker(tuneInterval)
 	defer tick.Stop()
 	pace := os.Getenv("GOGC") == "" && (o.cgroupBytes == 0 || o.cgroupBytes >= 8*ballastBytes)
-	percent, weight := 100, &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
-	last, rest := b.Status(), time.Duration(0)
+	percent, heapBallast := 100, &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
+	last, idle := b.Status(), time.Duration(0)
 	for {
 		select {
 		case <-ctx.Done():
@@ -90,7 +92,7 @@ func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 		}
 		limitMemory(o)
 		if pace {
-			weight.update(runtimeBytes("/gc/heap/allocs:bytes"))
+			heapBallast.update(runtimeBytes("/gc/heap/allocs:bytes"))
 			if want := gcPercent(runtimeBytes("/gc/scan/heap:bytes"), runtimeBytes("/gc/heap/live:bytes")); want != percent {
 				percent = want
 				debug.SetGCPercent(percent)
@@ -98,9 +100,9 @@ func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 		}
 		now := b.Status()
 		if worked(last, now) {
-			rest = 0
-		} else if rest += memoryEvery; rest == idleAfter {
-			weight.memory = nil
+			idle = 0
+		} else if idle += tuneInterval; idle == idleAfter {
+			heapBallast.memory = nil
 			debug.FreeOSMemory()
 		}
 		last = now

@@ -39,7 +39,7 @@ func TestBallastFollowsAllocation(t *testing.T) {
 		t.Fatal("a quiet broker has a ballast")
 	}
 	b.update(2 * busyBytes)
-	for range idleAfter / memoryEvery {
+	for range idleAfter / tuneInterval {
 		if b.memory == nil {
 			t.Fatal("no ballast shortly after the broker was busy")
 		}

@@ -39,7 +39,8 @@ func (o output) flush() {
 	o.stdout.Flush(flushTimeout)
 }
 
-// afterLog keeps "ready" behind the log lines that name the listeners.
+// afterLog is a writer that flushes the log before each write, so that "ready" appears after the log lines
+// that name the listeners.
 type afterLog struct {
 	log *logqueue.Queue
 	out io.Writer

@@ -30,8 +30,8 @@ type options struct {
 	cgroupBytes int64 // the cgroup memory limit, or 0 for none
 }
 
-// run serves until ctx ends, then stops in good order. It prints "ready" to out
-// once clients are answered.
+// run serves until ctx ends, and then shuts down gracefully. It starts the broker again if that stops with
+// broker.ErrRestart. It prints "ready" to out once the broker serves clients.
 func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
 	for {
 		if err := runBroker(ctx, o, out, log); !errors.Is(err, broker.ErrRestart) {
@@ -79,9 +79,9 @@ func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) 
 	case <-b.Done():
 	case <-ctx.Done():
 	}
-	resting, stop := context.WithCancel(ctx)
+	tuneCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	go tuneMemory(resting, b, o)
+	go tuneMemory(tuneCtx, b, o)
 	select {
 	case <-b.Done():
 		return b.Wait()
@@ -93,8 +93,8 @@ func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) 
 	return err
 }
 
-// discover waits for the controllers, if the node needs them to start. A liveness probe must
-// not fail meanwhile.
+// discover waits for the controllers, if the node needs them to start. A temporary HTTP server responds to
+// liveness probes meanwhile.
 func discover(ctx context.Context, o *options, log *slog.Logger) error {
 	if o.http != "" && o.broker.WaitsForControllers() {
 		// An error here recurs, and is reported, when the broker's own server starts.

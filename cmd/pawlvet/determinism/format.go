@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// This file reports formatting whose output differs between runs (addresses and protobuf text), and
+// floating-point arithmetic.
+
 // formatted reports fmt calls that print an address.
 func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
 	if f.Pkg() == nil || f.Pkg().Path() != "fmt" || strings.Contains(strings.ToLower(f.Name()), "scan") {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// Print writes what is wrong with the packages, and returns how much that is
-// and how many waivers they have.
+// Print analyzes the packages and writes the findings to w. It returns the numbers of findings and of
+// waivers (//pawl: comments that suppress a finding).
 func Print(w io.Writer, pkgs []*packages.Package) (findings, waivers int, err error) {
 	graph, err := driver.Analyze([]*analysis.Analyzer{Analyzer}, pkgs, nil)
 	if err != nil {

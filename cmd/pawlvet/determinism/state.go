@@ -6,6 +6,9 @@ import (
 	"go/types"
 )
 
+// This file reports writes to package-level variables, which would carry state from one simulation run
+// into the next.
+
 // assigned reports an assignment to package-level state.
 func (c *checker) assigned(left ast.Expr, tok token.Token, stack []ast.Node) {
 	if left != nil && tok != token.DEFINE {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/tools/go/analysis"
 )
 
-// waiver is one //pawl: comment.
+// waiver is a //pawl: comment, which suppresses the findings of one rule and gives the reason.
 type waiver struct {
 	pos    token.Pos
 	rule   string
@@ -61,6 +61,7 @@ func parseWaiver(comment string) *waiver {
 	return &waiver{rule: rule, reason: strings.TrimSpace(reason)}
 }
 
+// waive reports whether a waiver of the rule covers the position, and marks it as used.
 func (ws waivers) waive(at token.Position, rule string) bool {
 	for _, w := range ws[at.Filename][at.Line] {
 		if w.rule == rule {

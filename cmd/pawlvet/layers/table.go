@@ -6,7 +6,7 @@ const anything = "*"
 // importTable lists the packages of this module that each package may import, by their paths
 // below the module. See allowedImports for internal packages without an entry.
 var importTable = map[string]string{
-	// storage: blocks, and knows no brokers, topics or clients.
+	// Storage, which does blocking I/O and knows nothing of brokers, topics or clients.
 	"storage/assert":     "",
 	"storage/record":     "storage/assert",
 	"storage/codec":      "storage/assert storage/record",
@@ -162,12 +162,11 @@ var importTable = map[string]string{
 	"cmd/pawlvet/size":        "",
 }
 
-// rule says that no package of a tree imports the target tree, whatever the
-// map has.
+// rule forbids the packages under tree to import those under target, even if importTable allows it.
 type rule struct {
 	tree   string
 	target string
-	tests  bool // its tests neither
+	tests  bool // the rule applies to tests too
 	why    string
 }
 
@@ -197,8 +196,8 @@ var never = []rule{
 	{"maelstrom/checker", "broker", true, "a checker must be independent of the system under test"},
 }
 
-// coreTrees may use only coreDependencies, beside the standard library. Their
-// hosts may use more.
+// Packages under coreTrees may import only the standard library and coreDependencies from outside this
+// module. The hosts, which do the real I/O, are exempt.
 var (
 	coreTrees = []string{"storage", "broker"}
 	hosts     = []string{"broker/host", "broker/tcp", "broker/peer", "broker/standalone", "broker/admin", "broker/security"}

@@ -47,6 +47,8 @@ func (c *conn) Read(p []byte) (int, error) {
 
 func (c *conn) Write(p []byte) (int, error) { return c.watched(c.Conn.Write, p) }
 
+// watched runs a read or write. If that blocks for long, the dialer probes the broker, and calls abort if
+// it is hung.
 func (c *conn) watched(transfer func([]byte) (int, error), p []byte) (int, error) {
 	delay := connectDelay
 	if c.established.Load() {
@@ -61,6 +63,8 @@ func (c *conn) watched(transfer func([]byte) (int, error), p []byte) (int, error
 	return n, err
 }
 
+// abort closes the connection to a hung broker. Unless AbortRequests is set, it spares an established
+// connection, whose request may have taken effect.
 func (c *conn) abort() {
 	if c.opts.AbortRequests || !c.established.Load() {
 		c.aborted.Store(true)

@@ -185,6 +185,7 @@ func (d *Dialer) recordResponse(addr string) {
 	d.broker(addr).lastResponse = time.Now()
 }
 
+// hung reports whether the probe of addr is overdue while some other broker has responded.
 func (d *Dialer) hung(addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -26,8 +26,8 @@ type line struct {
 	droppedAfter int64
 }
 
-// New returns a queue that drops lines while it holds maxBytes. It calls report where they
-// would have been written; report may write to out.
+// New returns a queue that drops lines while it holds maxBytes. It calls report with their number at the
+// point in the output where they are missing; report may write to out.
 func New(out io.Writer, maxBytes int, report func(dropped int64)) *Queue {
 	q := &Queue{out: out, maxBytes: maxBytes, report: report, drained: make(chan struct{})}
 	close(q.drained)

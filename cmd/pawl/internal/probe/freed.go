@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
+// This file measures how much disk space `pawl topic trim` has freed.
+
 const (
 	// freeWait is how long Freed waits for a full broker to free part of a segment.
 	freeWait = 5 * time.Second
@@ -33,7 +35,7 @@ func MeasureReplicas(ctx context.Context, admin *kadm.Client, topic string, part
 	defer cancel()
 	var set kadm.TopicsSet
 	set.Add(topic, partition)
-	all, _ := admin.DescribeAllLogDirs(ctx, set) // it has the responses of the other brokers
+	all, _ := admin.DescribeAllLogDirs(ctx, set) // if some brokers fail, the result still has the others
 	s := Sizes{topic, partition, map[int32]replicaSize{}}
 	all.Each(func(dir kadm.DescribedLogDir) {
 		if p, ok := dir.Topics.Lookup(topic, partition); ok && !p.IsFuture {

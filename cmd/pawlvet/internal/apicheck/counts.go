@@ -19,8 +19,9 @@ var counts = []string{
 	"sim/swarm.FaultKinds",
 }
 
-// growCounts gives each released count that has grown its current value, and
-// resizes the released array types whose length depends on it.
+// growCounts keeps apidiff from reporting a count that has grown. It rewrites the type information of the
+// released tree: each such constant gets its current value, and array types whose length depends on it are
+// resized.
 func growCounts(released, current tree, counts []string) {
 	for _, count := range counts {
 		path, name, _ := strings.Cut(count, ".")

@@ -25,6 +25,7 @@ type releasedName struct {
 	before, after *types.Package
 }
 
+// findMoves returns the types that have moved to another package since the release.
 func findMoves(released, current tree) (moves []*move) {
 	byType := map[*types.TypeName]*move{}
 	for _, path := range slices.Sorted(maps.Keys(released)) {
@@ -54,8 +55,9 @@ func findMoves(released, current tree) (moves []*move) {
 	})
 }
 
-// successor returns the current path of a released package. No user can import an internal one, so
-// it may have moved to the only new package that has all its exported types.
+// successor returns the current path of a released package. An internal package may have moved, since
+// users cannot import it: its successor is the one new package, if exactly one exists, that has all its
+// exported types.
 func (t tree) successor(released tree, path string) string {
 	if t[path] != nil || !strings.Contains("/"+path+"/", "/internal/") {
 		return path
@@ -104,8 +106,8 @@ func definedType(obj types.Object) *types.Named {
 	return named.Origin()
 }
 
-// undo gives the type one qualified name in both trees, for the comparison of
-// the released package before. It prefers a name in that package.
+// undo hides the move from apidiff, by rewriting the type information so that the type has the same
+// qualified name in both trees. before is the released package being compared; a name in it is preferred.
 func (m *move) undo(before *types.Package) {
 	if n := m.names[0]; n.before.Path() != n.after.Path() { // an internal package has moved
 		*m.released[0] = *types.NewTypeName(m.released[0].Pos(), n.after, n.name, m.released[0].Type())
