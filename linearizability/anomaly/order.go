@@ -8,6 +8,8 @@ import (
 
 // The order check.
 //
+// A slot is one record of the reference log (logCheck.slots), numbered in offset order.
+//
 // A log's only state is its length, which only grows. So a history whose records all agree
 // with one log is linearizable if and only if the slots can be given append times t(0) <=
 // t(1) <= ... such that every operation's observation holds at some instant of its
@@ -47,8 +49,8 @@ func (b *bounds) reduceUpper(slot int, o *history.Operation) {
 	}
 }
 
-// checkOrder checks that the history is linearizable, assuming that its records agree with
-// slots. Other checks report those that do not.
+// checkOrder checks that the history is linearizable, assuming that its records agree with the reference
+// log, c.slots. Other checks report those that do not.
 func (c *logCheck) checkOrder() {
 	b := bounds{lower: make([]bound, len(c.slots)), upper: make([]bound, len(c.slots))}
 	for _, o := range c.ops {
@@ -108,6 +110,8 @@ func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 	return present, absent
 }
 
+// compareBounds reports each slot whose upper bound is earlier than a lower bound of it or of an earlier
+// slot. An operation is reported at most once.
 func (c *logCheck) compareBounds(b *bounds) {
 	var low bound
 	lowSlot := 0

@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// The start check.
+// The check of log start offsets. For a DeleteRecords, From is the requested offset and Start
+// the log start offset in the response.
 //
 // The log start offset is a register that only deletions raise. An acknowledged deletion is
 // visible to every later request. An unacknowledged one may be visible and then vanish, if
