@@ -28,21 +28,42 @@ func Lock(root string) (io.Closer, error) {
 		return nil, err
 	}
 	if err := lockFile(f); err != nil {
-		held, readErr := os.ReadFile(name)
 		f.Close()
-		if !errors.Is(err, ErrLocked) || readErr != nil {
-			return nil, fmt.Errorf("lock %s: %w", name, err)
-		}
-		if len(held) == 0 { // pawl writes its pid there
-			return nil, fmt.Errorf("%w: %s is held by another program, possibly Apache Kafka", ErrLocked, name)
-		}
-		return nil, fmt.Errorf("%w: %s is held by process %s", ErrLocked, name, strings.TrimSpace(string(held)))
+		return nil, lockError(name, err)
 	}
 	if err := writePid(f); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	return f, nil // closing releases the lock; the file stays, since removing it would race
+}
+
+// LockReadOnly is Lock for a directory that this process cannot write. Another process may still be
+// using it, through another mount or as another user. The only error is ErrLocked: if the lock file
+// is missing or cannot be locked, the result holds no lock.
+func LockReadOnly(root string) (io.Closer, error) {
+	name := filepath.Join(root, lockName)
+	f, err := os.Open(name)
+	if err != nil {
+		return io.NopCloser(nil), nil
+	}
+	if err := lockFile(f); errors.Is(err, ErrLocked) {
+		f.Close()
+		return nil, lockError(name, err)
+	}
+	return f, nil
+}
+
+// lockError adds the holder of the lock file to an error of lockFile.
+func lockError(name string, err error) error {
+	held, readErr := os.ReadFile(name)
+	if !errors.Is(err, ErrLocked) || readErr != nil {
+		return fmt.Errorf("lock %s: %w", name, err)
+	}
+	if len(held) == 0 { // pawl writes its pid there
+		return fmt.Errorf("%w: %s is held by another program, possibly Apache Kafka", ErrLocked, name)
+	}
+	return fmt.Errorf("%w: %s is held by process %s", ErrLocked, name, strings.TrimSpace(string(held)))
 }
 
 // makeAll durably creates a directory and its parents, by syncing the parent of each new one.

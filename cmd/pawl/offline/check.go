@@ -88,7 +88,7 @@ func checkAll(paths []string, w io.Writer) (all []storage.Finding, corrupt []str
 }
 
 func checkDirectory(dir string) ([]storage.Finding, error) {
-	files, unlock, err := lockDirectory(dir)
+	files, unlock, err := openForReading(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -1,28 +1,72 @@
 package offline
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
+	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
+
+// lockWritable is replaced by tests, which cannot mount a read-only file system.
+var lockWritable = vfs.Lock
 
 // lockDirectory locks the data directory of a stopped node, and returns its files.
 func lockDirectory(dir string) (files vfs.FS, unlock func(), err error) {
 	if err := requireDataDirectory(dir); err != nil {
 		return nil, nil, err
 	}
-	lock, err := vfs.Lock(dir)
-	if err != nil {
+	lock, err := lockWritable(dir)
+	switch {
+	case errors.Is(err, vfs.ErrLocked):
 		return nil, nil, fmt.Errorf("%w; stop the broker first", err)
+	case errors.Is(err, syscall.EROFS):
+		return nil, nil, fmt.Errorf("%w; remount it read-write, or copy the directory to another disk", err)
+	case err != nil:
+		return nil, nil, err
 	}
-	cache := vfs.NewCache(vfs.OS(dir), maxOpenFiles)
+	files, unlock = cached(vfs.OS(dir), lock)
+	return files, unlock, nil
+}
+
+// openForReading is lockDirectory for a command that changes nothing, so the directory may be read-only.
+func openForReading(dir string) (files vfs.FS, unlock func(), err error) {
+	lock, err := lockForReading(dir, "stop the broker first")
+	if err != nil {
+		return nil, nil, err
+	}
+	files, unlock = cached(host.ReadOnly(dir), lock)
+	return files, unlock, nil
+}
+
+// lockForReading locks a data directory that may be read-only. The error has the advice if the
+// directory is in use.
+func lockForReading(dir, advice string) (io.Closer, error) {
+	if err := requireDataDirectory(dir); err != nil {
+		return nil, err
+	}
+	lock, err := lockWritable(dir)
+	if err != nil && !errors.Is(err, vfs.ErrLocked) {
+		lock, err = vfs.LockReadOnly(dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w; %s", err, advice)
+	}
+	return lock, nil
+}
+
+// cached limits the open files of fsys. unlock closes them, and releases the lock.
+func cached(fsys vfs.FS, lock io.Closer) (files vfs.FS, unlock func()) {
+	cache := vfs.NewCache(fsys, maxOpenFiles)
 	return cache, func() {
 		cache.Close()
 		lock.Close()
-	}, nil
+	}
 }
 
 // requireDataDirectory returns an error unless a node has used dir. Any one of the

@@ -92,7 +92,8 @@ func (e *exporter) exportDirectories(paths []string) error {
 		return err
 	}
 	if len(logs) == 0 && (e.topic != "" || e.partition >= 0) {
-		return fmt.Errorf("%s has no log that matches --topic and --partition", strings.Join(paths, ","))
+		return fmt.Errorf("%s has no log that matches --topic and --partition; a topic that is missing from the metadata log, such as one created "+
+			"after the backup that it was restored from, appears under its id: run without --topic to see the ids", strings.Join(paths, ","))
 	}
 	for _, l := range logs {
 		if _, err := e.exportLog(l.plan, l.SalvagedLog, ""); err != nil {

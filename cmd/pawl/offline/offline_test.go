@@ -25,7 +25,7 @@ func run(t *testing.T, args ...string) (out, errs string, code int) {
 	var stdout, stderr bytes.Buffer
 	a := cli.New(strings.NewReader(""), &stdout, &stderr, func(string) string { return "" })
 	root := a.Root()
-	root.AddCommand(offline.Check(a), offline.Dump(a))
+	root.AddCommand(offline.Check(a), offline.Dump(a), offline.Recover(a))
 	code = a.Execute(t.Context(), root, args)
 	return stdout.String(), stderr.String(), code
 }

@@ -17,18 +17,11 @@ import (
 
 // openForExport opens the data directory of a stopped node, which may be mounted read-only.
 func openForExport(dir string) (fsys vfs.FS, unlock func(), err error) {
-	if err := requireDataDirectory(dir); err != nil {
+	lock, err := lockForReading(dir, "stop the broker first, or use pawl consume --json")
+	if err != nil {
 		return nil, nil, err
 	}
-	lock, err := vfs.Lock(dir)
-	if errors.Is(err, vfs.ErrLocked) {
-		return nil, nil, fmt.Errorf("%w; stop the broker first, or use pawl consume --json", err)
-	}
-	return host.ReadOnly(dir), func() {
-		if err == nil {
-			lock.Close()
-		}
-	}, nil
+	return host.ReadOnly(dir), func() { lock.Close() }, nil
 }
 
 func openReadOnly(path string) (vfs.File, error) {

@@ -59,7 +59,11 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 		if err != nil {
 			return err
 		}
-		dirs, unlock, err := openAll(paths, lockDirectory)
+		open := lockDirectory
+		if dryRun {
+			open = openForReading
+		}
+		dirs, unlock, err := openAll(paths, open)
 		if err != nil {
 			return err
 		}

@@ -129,12 +129,15 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 // rejectForeignFiles returns an error if the logs, the metadata log and meta.properties are not one node's.
 func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salvage) error {
 	const mixed = "the directory mixes files of different nodes or clusters"
+	unknownTopic := func(id storage.LogID) error {
+		return fmt.Errorf("the metadata has no topic for logs/%s.*. %s. Otherwise %s: move away the files that were copied here", id, olderMetadataAdvice(id), mixed)
+	}
 	if c.err == nil && c.node != identity.Node {
 		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, c.node)
 	}
 	for _, id := range salvage.UnusedLogs {
 		if c.foreign(id) {
-			return fmt.Errorf("%s: the metadata has no topic for logs/%s.*; move those files away", mixed, id)
+			return unknownTopic(id)
 		}
 	}
 	// A checkpoint that is consistent with its journal and lists a log of this cluster is this node's,
@@ -142,13 +145,19 @@ func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salv
 	ownCheckpoint := salvage.Cause == nil && slices.ContainsFunc(salvage.Logs, func(l storage.SalvagedLog) bool { return !c.foreign(l.ID) })
 	for _, l := range salvage.Logs {
 		if c.foreign(l.ID) && l.HasFiles {
-			return fmt.Errorf("%s: the metadata has no topic for logs/%s.*; move those files away", mixed, l.ID)
+			return unknownTopic(l.ID)
 		}
 		if c.foreign(l.ID) && l.End > l.Start && !ownCheckpoint {
-			return fmt.Errorf("%s: the metadata has no topic for the log %s in the checkpoint or journal; move away whichever of them was copied here", mixed, l.ID)
+			return fmt.Errorf("the metadata has no topic for the log %s in the checkpoint or journal. %s. Otherwise %s: move away whichever of the two was copied here",
+				l.ID, olderMetadataAdvice(l.ID), mixed)
 		}
 	}
 	return nil
+}
+
+func olderMetadataAdvice(id storage.LogID) string {
+	return fmt.Sprintf("If the metadata log is older than the logs, as after only its directory was restored from a backup, "+
+		"leave the files in place and export the topic with pawl dump --records DIRS --topic %x", id.Topic[:])
 }
 
 func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) error {
