@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +28,8 @@ type dirLine struct {
 	Replicas    []dirReplica `json:"replicas"`
 	// Incoming are the copies that are being made, or are queued, for moves to this directory.
 	Incoming []dirReplica `json:"incoming"`
+	// MetadataOnly says that the directory is metadata.log.dir, and not one of log.dirs.
+	MetadataOnly bool `json:"metadata_only,omitempty"`
 }
 
 type dirReplica struct {
@@ -41,7 +45,8 @@ func dirs(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dirs", Short: "List the nodes' data directories", Args: cli.Positional(),
 		Long: `List the data directories of the nodes that serve clients, with their state, free space, replicas and the moves to them. A
-directory is online, full or offline. The replicas of an offline directory are not listed.`,
+directory is online, full or offline. The replicas of an offline directory are not listed. A metadata.log.dir that is not one
+of log.dirs is listed only while it still has replicas, and is marked "metadata only".`,
 		Example: `  pawl cluster dirs
   pawl cluster dirs --node 2 --replicas
   pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl`,
@@ -59,6 +64,7 @@ directory is online, full or offline. The replicas of an offline directory are n
 					ids = []int32{node}
 				}
 				lines, failed := describeDirs(ctx, client, ids, nil)
+				markMetadataOnly(ctx, kadm.NewClient(client), lines)
 				print := printDirs
 				if replicas {
 					print = printDirReplicas
@@ -93,8 +99,35 @@ func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics
 	return lines, failed
 }
 
+// markMetadataOnly sets MetadataOnly, for the nodes whose configuration the user may read. A node
+// lists such a directory first, in addition to its log.dirs. They are counted, because the
+// configured paths may be relative.
+func markMetadataOnly(ctx context.Context, admin *kadm.Client, lines []dirLine) {
+	listed, first := map[int32]int{}, map[int32]*dirLine{}
+	for i, l := range lines {
+		if listed[l.Node]++; listed[l.Node] == 1 {
+			first[l.Node] = &lines[i]
+		}
+	}
+	for node, count := range listed {
+		if count == 1 {
+			continue
+		}
+		described, err := admin.DescribeBrokerConfigs(ctx, node)
+		if err != nil || len(described) != 1 {
+			continue
+		}
+		values := map[string]string{}
+		for _, c := range described[0].Configs {
+			values[c.Key] = c.MaybeValue()
+		}
+		logDirs := slices.DeleteFunc(strings.Split(values["log.dirs"], ","), func(p string) bool { return strings.TrimSpace(p) == "" })
+		first[node].MetadataOnly = values["metadata.log.dir"] != "" && count == len(logDirs)+1
+	}
+}
+
 func newDirLine(node int32, d *kmsg.DescribeLogDirsResponseDir) dirLine {
-	l := dirLine{node, d.Dir, "online", d.TotalBytes, d.UsableBytes, []dirReplica{}, []dirReplica{}}
+	l := dirLine{node, d.Dir, "online", d.TotalBytes, d.UsableBytes, []dirReplica{}, []dirReplica{}, false}
 	if d.ErrorCode != 0 {
 		l.State = "offline"
 	} else if d.UsableBytes == 0 {
@@ -122,6 +155,9 @@ func printDirs(w io.Writer, lines []dirLine) {
 		var size int64
 		for _, r := range l.Replicas {
 			size += r.Bytes
+		}
+		if l.MetadataOnly {
+			l.State += " (metadata only)"
 		}
 		cli.Row(w, l.Node, l.Dir, l.State, sizeText(l.UsableBytes), sizeText(l.TotalBytes), len(l.Replicas), sizeText(size), len(l.Incoming))
 	}

@@ -109,12 +109,27 @@ func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
 	}
 	i := slices.Index(paths, m.To)
 	if i < 0 {
-		return fmt.Errorf("node %d has no data directory %s, only %s", m.Node, m.To, strings.Join(paths, ", "))
+		markMetadataOnly(ctx, kadm.NewClient(client), lines)
+		return m.notInLogDirs(lines)
 	}
-	if err := m.request(ctx, client); err != nil {
+	if err := m.request(ctx, client); errors.Is(err, kerr.LogDirNotFound) {
+		lines[i].MetadataOnly = true
+		return fmt.Errorf("%w; it is only for the metadata log", m.notInLogDirs(lines))
+	} else if err != nil {
 		return fmt.Errorf("cannot move %s to %s on node %d: %w", m.name(), m.To, m.Node, m.explain(err, &lines[i]))
 	}
 	return nil
+}
+
+// notInLogDirs returns the error for a target that cannot take replicas.
+func (m *dirMove) notInLogDirs(lines []dirLine) error {
+	var paths []string
+	for _, l := range lines {
+		if !l.MetadataOnly {
+			paths = append(paths, l.Dir)
+		}
+	}
+	return fmt.Errorf("%s is not one of the log.dirs of node %d, which are %s", m.To, m.Node, strings.Join(paths, ", "))
 }
 
 // findNode checks that the node has a replica, or chooses the node of the only one.

@@ -51,7 +51,7 @@ func TestAddAndRemoveADirectory(t *testing.T) {
 	n.MoreDirs = []string{added}
 	n.Start()
 	c.wantRecords(10)
-	wantText(t, c.mustFail(moveArgs(n, 0, "--to", added+"x")...), "no data directory", added)
+	wantText(t, c.mustFail(moveArgs(n, 0, "--to", added+"x")...), "is not one of the log.dirs", added)
 	c.move(n, 0, added)
 	c.produce(0, 10, 20)
 	c.move(n, 0, n.Dir)
