@@ -39,7 +39,8 @@ func adviseMetadataLoss(err error) error {
 func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
 	c := &n.cluster
 	if len(topics) > 0 && c.office.Lone() && !c.office.Log().KnowsTopics(topics) {
-		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the node has %d partition logs; %s",
+		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the node has %d partition logs; "+
+			"first check that log.dirs and metadata.log.dir name all of the node's directories, and that their disks are mounted; if the log is lost, %s",
 			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
 	if d := rec.QuorumDamage; d != nil {

@@ -166,11 +166,12 @@ func checkMetadataLog(roots []string) error {
 	case i < 0:
 		return nil
 	case HoldsMetadataLog(roots[0]):
-		return fmt.Errorf("%w: %s has one, and so has %s; rename the folder quorum in the one that was started without the other, "+
-			"and keep both directories, since they may hold replicas; the first must keep its metadata log",
-			broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
+		return fmt.Errorf("%w: it is expected in %s, which has one, but so has %s; if the node was once started without %[2]s, rename the folder quorum in %[3]s; "+
+			"if it was once started without %[3]s, rename the one in %[2]s and set metadata.log.dir=%[3]s; keep both directories, since they may hold replicas",
+			broker.ErrMetadataLogElsewhere, roots[0], roots[1+i])
 	}
-	return fmt.Errorf("%w: %s has it, but it is expected in %s; set metadata.log.dir=%[2]s, or unset metadata.log.dir and list %[2]s first in log.dirs",
+	return fmt.Errorf("%w: %s has it, but it is expected in %s; set metadata.log.dir=%[2]s, or unset metadata.log.dir and list %[2]s first in log.dirs; "+
+		"to put the metadata log on another disk, move the whole directory %[2]s there while the node is stopped, and change its path in the configuration",
 		broker.ErrMetadataLogElsewhere, roots[1+i], roots[0])
 }
 

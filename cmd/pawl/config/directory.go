@@ -36,7 +36,8 @@ func (l *loader) readDataDirs(s *Serve) error {
 		paths, l.values["log.dirs"] = []string{first}, l.values[key]
 	case len(paths) == 1 && host.HoldsMetadataLog(paths[0]) && !host.HoldsMetadataLog(first):
 		// Releases with one data directory have ignored the key, so such a node must still start.
-		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it", l.values[key].from, key, paths[0]))
+		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it; "+
+			"to put the metadata log on another disk, move that whole directory there while the node is stopped, and change its path in log.dirs", l.values[key].from, key, paths[0]))
 	default:
 		paths, s.MetadataOnly = slices.Insert(paths, 0, first), true
 	}

@@ -83,3 +83,27 @@ func TestRecoverQuorum(t *testing.T) {
 	c.wantRecords(10, 10)
 	c.StopAndCheck()
 }
+
+func TestMetadataOlderThanLogs(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.Nodes[0]
+	c.Start()
+	c.CreateTopic("early", 1)
+	n.Stop()
+	backup := filepath.Join(t.TempDir(), "backup")
+	must(t, os.CopyFS(backup, os.DirFS(n.Dir)))
+	c.start()
+	c.produce(1, 0, 10)
+	n.Stop()
+	n.Dir = backup
+
+	out := c.mustFail("recover", "logs", "--data-dir", n.DataDirs(), "--dry-run")
+	wantText(t, out, "older than the logs", "leave the files in place")
+	wantText(t, c.mustFail("dump", "--records", n.DataDirs(), "--topic", topic), "appears under its id")
+	_, id, _ := strings.Cut(out, "pawl dump --records DIRS --topic ")
+	id, _, _ = strings.Cut(id, ".")
+	if got := strings.Count(c.MustRun("dump", "--records", n.DataDirs(), "--topic", id), `"topic":"`+id+`"`); got != 10 {
+		t.Errorf("exported %d records of topic %q, want 10", got, id)
+	}
+}

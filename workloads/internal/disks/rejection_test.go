@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -65,6 +66,7 @@ func TestRejectedDirectories(t *testing.T) {
 		{[]string{b, fresh, a}, "", 2, "set metadata.log.dir=" + a},
 		{[]string{a, b}, fresh, 2, "set metadata.log.dir=" + a},
 		{[]string{a, b}, at("absent"), 2, "set metadata.log.dir=" + a},
+		{[]string{a, b}, fresh, 2, "move the whole directory " + a},
 	} {
 		configure(x.metadataDir, x.dirs...)
 		if status := n.RunUntilExit(); status != x.status {
@@ -111,6 +113,48 @@ func TestIgnoredMetadataLogDir(t *testing.T) {
 	n.Stop()
 	n.Settings = append(n.Settings, "metadata.log.dir="+t.TempDir())
 	n.Start()
-	wantText(t, n.Log(), "metadata.log.dir is not used")
+	wantText(t, n.Log(), "metadata.log.dir is not used", "move that whole directory")
 	c.wantRecords(1)
+}
+
+func TestForgottenMetadataDirectory(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.Nodes[0]
+	a, b := n.Dir, n.MoreDirs[0]
+	c.start()
+	c.produce(0, 0, 10)
+	c.produce(1, 0, 10)
+	n.Stop()
+	n.Dir, n.MoreDirs = b, nil
+	if status := n.RunUntilExit(); status != 1 {
+		t.Errorf("exit status %d, want 1", status)
+	}
+	wantText(t, n.Log(), "first check that log.dirs")
+	n.Dir, n.MoreDirs = a, []string{b}
+	n.Start()
+	c.wantRecords(10, 10)
+	c.StopAndCheck()
+}
+
+func TestMoveToMetadataOnlyDirectory(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.Nodes[0]
+	a, b := n.Dir, n.MoreDirs[0]
+	c.start()
+	c.produce(0, 0, 10)
+	if out := c.MustRun("cluster", "dirs"); strings.Contains(out, "metadata only") {
+		t.Errorf("both directories are in log.dirs:\n%s", out)
+	}
+	n.Stop()
+	n.Dir, n.MoreDirs, n.Settings = b, nil, append(n.Settings, "metadata.log.dir="+a)
+	n.Start()
+	c.dirOf(n, 0)
+	c.dirOf(n, 1)
+	wantText(t, c.MustRun("cluster", "dirs"), a, "online (metadata only)")
+	want := a + " is not one of the log.dirs of node 1, which are " + b
+	wantText(t, c.mustFail(moveArgs(n, 1, "--to", a)...), want, "only for the metadata log")
+	c.move(n, 0, b) // the node no longer lists a
+	wantText(t, c.mustFail(moveArgs(n, 1, "--to", a)...), want)
 }

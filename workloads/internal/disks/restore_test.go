@@ -106,7 +106,7 @@ func TestSecondMetadataLogIsSetAside(t *testing.T) {
 	if status := n.RunUntilExit(); status != 2 {
 		t.Fatalf("exit status %d, want 2", status)
 	}
-	wantText(t, n.Log(), "rename the folder quorum")
+	wantText(t, n.Log(), "without "+first+", rename the folder quorum in "+second)
 	must(t, os.Rename(filepath.Join(second, "quorum"), filepath.Join(second, "quorum.surplus")))
 	n.Start()
 	c.produce(0, 10, 20)
