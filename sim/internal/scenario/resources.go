@@ -17,9 +17,10 @@ func reclaimSpace(e *env) {
 		return
 	}
 	obsolete := ""
+	var old observer.FileSet
 	clean := e.Sampled(func() bool {
 		for _, m := range e.Machines {
-			if obsolete = observer.ObsoleteFile(e.Cluster, m); obsolete != "" {
+			if obsolete = observer.ObsoleteFileAmong(e.Cluster, m, old); obsolete != "" {
 				return false
 			}
 		}
@@ -34,6 +35,11 @@ func reclaimSpace(e *env) {
 			return
 		}
 		previous = obsolete
+		// A cleaner with a tiny buffer can run pass after pass beyond the limit, so that some output
+		// always exists. In the last period it is enough that the files from before it are in use or gone.
+		if waited+period >= cluster.HealLimit {
+			old = observer.ListFiles(e.Cluster)
+		}
 	}
 }
 

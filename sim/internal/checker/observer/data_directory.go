@@ -34,7 +34,7 @@ func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
 			journals++
 		}
 	}
-	obsolete := obsoleteFileIn(c.Cluster, m, dir)
+	obsolete := obsoleteFileIn(c.Cluster, m, dir, nil)
 	if journals > maxJournals+int(c.Config.Cleanup.ExtraJournals) && !c.Check.CheckpointsSuspended(m.Index) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)
 	}
@@ -50,18 +50,46 @@ func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
 
 // ObsoleteFile describes a file that takes space although no log needs it, or returns "".
 func ObsoleteFile(c *cluster.Cluster, m *cluster.Machine) string {
+	return ObsoleteFileAmong(c, m, nil)
+}
+
+// A FileSet holds the names of files on the machines' disks.
+type FileSet map[diskFile]bool
+
+type diskFile struct {
+	machine int
+	dir     job.Dir
+	name    string
+}
+
+// ListFiles returns the files that all machines have now.
+func ListFiles(c *cluster.Cluster) FileSet {
+	files := FileSet{}
+	for _, m := range c.Machines {
+		for dir := range m.Disks {
+			for _, f := range m.DiskAt(dir).Files() {
+				files[diskFile{m.Index, dir, f.Name}] = true
+			}
+		}
+	}
+	return files
+}
+
+// ObsoleteFileAmong is ObsoleteFile, but takes a file of a compacted log that is not in old for the
+// output of a running compaction. A nil set holds every file.
+func ObsoleteFileAmong(c *cluster.Cluster, m *cluster.Machine, old FileSet) string {
 	for dir := range m.Disks {
-		if what := obsoleteFileIn(c, m, dir); what != "" {
+		if what := obsoleteFileIn(c, m, dir, old); what != "" {
 			return what
 		}
 	}
 	return ""
 }
 
-// obsoleteFileIn is ObsoleteFile for one data directory. A file is obsolete if it is deleted but
+// obsoleteFileIn is ObsoleteFileAmong for one data directory. A file is obsolete if it is deleted but
 // still open, belongs to a partition that is not assigned there, is not a live segment, or holds
 // only offsets below the log start.
-func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) string {
+func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old FileSet) string {
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
 	}
@@ -100,6 +128,9 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir) string 
 		switch live, compacted := segments[log]; {
 		case !intact: // a corrupt log keeps its files
 		case compacted && f.Size > 0 && !slices.Contains(live, f.Name):
+			if old != nil && !old[diskFile{m.Index, dir, f.Name}] {
+				continue
+			}
 			return fmt.Sprintf("%s has %s of %d bytes, which is no segment of its log", m.Name, f.Name, f.Size)
 		case start == end:
 			return fmt.Sprintf("%s has %s, but the log is empty", m.Name, f.Name)

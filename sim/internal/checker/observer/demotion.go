@@ -51,7 +51,13 @@ func (c *demotion) checkDecision(before, after metadata.Image, node metadata.Nod
 	moves := int64(0)
 	for p := range after.PartitionsOf(node) {
 		old, ok := before.Partition(p.Topic, p.Index)
-		if !ok || old.Leader == p.Leader || !couldKeepLeader(after, old, p) {
+		if !ok || old.Leader == p.Leader {
+			continue
+		}
+		if b, ok := after.Broker(node); ok && !b.DiskFull && old.Leader == node && after.DirState(node, p.Topic, p.Index).Full {
+			c.Count("demotion: leader left a full directory")
+		}
+		if !couldKeepLeader(after, old, p) {
 			continue
 		}
 		if p.Leader == node {
@@ -73,8 +79,9 @@ func (c *demotion) checkDecision(before, after metadata.Image, node metadata.Nod
 	}
 }
 
-// couldKeepLeader reports whether no failure, shutdown or reassignment forced an election.
+// couldKeepLeader reports whether no failure, full directory, shutdown or reassignment forced an election.
 func couldKeepLeader(image metadata.Image, old, p *metadata.Partition) bool {
 	b, ok := image.Broker(old.Leader)
-	return ok && b.Active() && !b.DiskFull && slices.Contains(p.ISR, old.Leader) && len(old.Adding)+len(old.Removing)+len(p.Adding)+len(p.Removing) == 0
+	full := image.DirState(old.Leader, p.Topic, p.Index).Full
+	return ok && b.Active() && !full && slices.Contains(p.ISR, old.Leader) && len(old.Adding)+len(old.Removing)+len(p.Adding)+len(p.Removing) == 0
 }
