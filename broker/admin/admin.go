@@ -51,6 +51,7 @@ func Handler(b *standalone.Broker) http.Handler {
 	return routes(b, Config{}, newAuthority(b), slog.New(slog.DiscardHandler))
 }
 
+// routes returns the handler of all HTTP routes. users authenticates and authorizes the callers.
 func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.Logger) http.Handler {
 	self, login := b.Identity(), cfg.loginRequired(b)
 	guard := access.NewGuard(access.Config{
@@ -82,11 +83,14 @@ func routes(b *standalone.Broker, cfg Config, users access.Authority, log *slog.
 	if !cfg.DisableConsole && (login || !isController(b)) {
 		console.Register(mux, b, guard)
 	}
+	// An address that the Kafka listeners reject may use only the listed paths, which probes and scrapers
+	// need.
 	return guard.RequireAllowedAddress(mux, "/live", "/ready", "/metrics", "/safe-to-restart")
 }
 
 func live(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") }
 
+// safeToRestart responds with 503 and the reasons if restarting this node now would be unsafe.
 func safeToRestart(b *standalone.Broker) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if reasons := b.UnsafeToRestart(maxReasons); len(reasons) > 0 {

@@ -20,7 +20,8 @@ type authority struct {
 	broker     *standalone.Broker
 	authorizer authorizer.Authorizer
 	tls        *security.TLS // nil unless a client certificate is a login
-	ready      <-chan struct{}
+	// ready is closed once the broker serves clients.
+	ready <-chan struct{}
 }
 
 func newAuthority(b *standalone.Broker) authority {
@@ -46,6 +47,8 @@ func (a authority) CheckToken(token string) (access.Identity, error) {
 	return identityOf(a.broker.Security().CheckToken(token))
 }
 
+// CheckCertificate maps the client certificate to a principal. The principal is empty if there is no
+// verified certificate, or if certificates do not count as a login.
 func (a authority) CheckCertificate(state tls.ConnectionState) (access.Identity, error) {
 	if a.tls == nil {
 		return access.Identity{}, nil
@@ -57,6 +60,8 @@ func (a authority) CheckCertificate(state tls.ConnectionState) (access.Identity,
 	return access.Identity{Principal: principal}, err
 }
 
+// identityOf converts the result of a credential check. After a failure it keeps the principal that the
+// client claimed, for the audit log.
 func identityOf(id security.Identity, err error) (access.Identity, error) {
 	if err != nil {
 		return access.Identity{Principal: security.ClaimedPrincipal(err)}, err
@@ -80,6 +85,8 @@ func (a authority) PasswordVersion(user string) string {
 	return string(hash.Sum(nil))
 }
 
+// Permissions returns what the current ACLs allow a principal from an address. It fails while the ACLs may
+// be stale, unless they do not matter: there is no authorizer, or the principal is a super user.
 func (a authority) Permissions(principal string, from netip.Addr) (access.AllowFunc, error) {
 	if !a.caughtUp() && a.authorizer.Enabled() && !a.IsSuperUser(principal) {
 		return nil, gate.ErrStarting

@@ -23,7 +23,8 @@ type connection struct {
 	idle bool
 }
 
-// observe is the server's ConnState hook.
+// observe is the server's ConnState hook. It removes the connection from open and, unless the connection
+// has ended, appends it again with its new state. Only a new connection can therefore find the list full.
 func (l *connectionLimit) observe(conn net.Conn, state http.ConnState) {
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn() // its Close does not write, so it cannot block
@@ -33,7 +34,7 @@ func (l *connectionLimit) observe(conn net.Conn, state http.ConnState) {
 	if i := slices.IndexFunc(l.open, func(c connection) bool { return c.Conn == conn }); i >= 0 {
 		l.open = slices.Delete(l.open, i, i+1)
 	} else if state != http.StateNew {
-		return // evicted
+		return // closed earlier to make room
 	}
 	if state == http.StateClosed || state == http.StateHijacked {
 		return

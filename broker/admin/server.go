@@ -25,6 +25,7 @@ const (
 // bound, and its Close stops the server.
 func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
 	users, login := newAuthority(b), cfg.loginRequired(b)
+	// The two ways to log in: the passwords or tokens of a SASL listener, and client certificates.
 	sasl, certificates := b.Security().HTTPLogins()
 	var tlsConfig *tls.Config
 	if cfg.TLS {
@@ -36,6 +37,8 @@ func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*ht
 			users.tls = t
 		}
 	}
+	// Login is required, but neither way is available. That is an error if the configuration asks for login
+	// explicitly, and a warning if the requirement only follows from the Kafka listeners.
 	if login && !sasl && users.tls == nil {
 		if cfg.RequireLogin {
 			return nil, errors.New("pawl.http.auth=required needs a SASL listener, or pawl.http.tls with ssl.client.auth")
@@ -102,10 +105,13 @@ func listenAndServe(addr string, tlsConfig *tls.Config, handler http.Handler, lo
 			log.Error("HTTP server failed", slog.Any("err", err))
 		}
 	}()
+	// Wait until Serve has registered the listener. An earlier Close would return with the port still
+	// bound.
 	<-serving
 	return server, l.Addr().(*net.TCPAddr), nil
 }
 
+// warnIfOpen warns about a listener that other machines can reach without login or without encryption.
 func warnIfOpen(log *slog.Logger, addr *net.TCPAddr, login, encrypted bool) {
 	switch listener := slog.String("listener", addr.String()); {
 	case addr.IP.IsLoopback():

@@ -26,8 +26,8 @@ const (
 	failureDelay = 100 * time.Millisecond
 )
 
-// Identity is the result of an authentication. After a failure it has the principal that was
-// claimed, if that exists.
+// Identity is the result of an authentication. After a failure, Principal is the one that the client
+// claimed to be, or empty if that is unknown.
 type Identity struct {
 	Principal string
 	Expires   time.Time // zero if the credential does not expire
@@ -89,6 +89,9 @@ func (g *Guard) Identify(r *http.Request) (Caller, error) {
 	return Caller{Principal: principal, Method: method, Allowed: allowed, local: isLocal(r), guard: g, request: r}, err
 }
 
+// authenticate returns the principal of the first kind of credential that the request has. An invalid
+// header or certificate is an error, but an invalid session cookie is ignored. A request without
+// credentials is anonymous, unless login is required.
 func (g *Guard) authenticate(r *http.Request) (principal string, method Method, err error) {
 	// Without login the header is ignored: it may be meant for a reverse proxy.
 	if c, ok := credentialsOf(r); ok && g.cfg.LoginRequired {
@@ -119,6 +122,7 @@ type credentials struct {
 	Token    string `json:"token"`
 }
 
+// credentialsOf parses the Authorization header. It returns false unless the scheme is Basic or Bearer.
 func credentialsOf(r *http.Request) (credentials, bool) {
 	if user, password, ok := r.BasicAuth(); ok {
 		return credentials{User: user, Password: password}, true
@@ -184,6 +188,7 @@ func (g *Guard) RequireSuperUserOrLocal(next http.Handler) http.Handler {
 			return nil
 		}
 		caller, err := g.Identify(r)
+		// A remote caller must be an authenticated super user, even if super.users lists User:ANONYMOUS.
 		if err == nil && !caller.local && (caller.Method == Anonymous || !g.authority.IsSuperUser(caller.Principal)) {
 			return caller.deny(kmsg.ACLOperationAll, kmsg.ACLResourceTypeCluster, clusterName, "this route is only for super users and for clients on localhost")
 		}

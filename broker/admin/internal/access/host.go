@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// CheckHost prevents DNS rebinding, in which a web page points its own domain at this
-// server to read it through a visitor's browser. An IP address cannot be rebound, and
-// with login the page has no credentials.
+// CheckHost rejects a request whose Host header is a DNS name that is not allowed. This prevents DNS
+// rebinding, in which a web page points its own domain at this server to read it through a visitor's
+// browser. Any IP address passes, since it cannot be rebound. So does any name if login is required, since
+// the page has no credentials.
 func (g *Guard) CheckHost(r *http.Request) error {
 	host := hostOf(r)
 	_, notIP := netip.ParseAddr(host)

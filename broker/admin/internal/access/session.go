@@ -23,7 +23,7 @@ type session struct {
 	Identity
 	cookieHash      [sha256.Size]byte
 	user            string // empty after a login with a token
-	passwordVersion string
+	passwordVersion string // Authority.PasswordVersion at login; a change ends the session
 }
 
 type sessionTable struct {
@@ -31,7 +31,8 @@ type sessionTable struct {
 	list []session // oldest first
 }
 
-// add returns the cookie value of a new session. At a limit it evicts the oldest.
+// add stores a session and returns its new cookie value. It evicts the principal's oldest session at
+// maxUserSessions, or else the oldest of all at maxSessions.
 func (t *sessionTable) add(s session) string {
 	cookie := rand.Text()
 	s.cookieHash = sha256.Sum256([]byte(cookie))
@@ -89,6 +90,7 @@ func (g *Guard) Login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var c credentials
+	// The body must have exactly one of user and token.
 	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLoginBytes)).Decode(&c) != nil || (c.User == "") == (c.Token == "") {
 		WriteError(w, Errorf(http.StatusBadRequest, "want a JSON object of at most %d bytes, with user and password or with token", maxLoginBytes))
 		return

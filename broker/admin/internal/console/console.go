@@ -28,7 +28,8 @@ const (
 	maxRecordCalls = 2
 )
 
-// endpoint returns the data of a response. An error in r.query takes precedence.
+// endpoint returns the data of a response. It need not check its query parameters: r.query keeps the first
+// invalid one as an error, which replaces the endpoint's result.
 type endpoint func(r *request) (any, error)
 
 var endpoints = map[string]endpoint{
@@ -50,6 +51,7 @@ var endpoints = map[string]endpoint{
 	"forecasts":                 onCluster(describe, listForecasts),
 }
 
+// recordEndpoints read record batches, which takes more memory, so they have a lower concurrency limit.
 var recordEndpoints = map[string]endpoint{
 	"topics/{topic}/records":                      listRecords,
 	"topics/{topic}/records/{partition}/{offset}": getRecord,
@@ -75,13 +77,15 @@ func Register(mux *http.ServeMux, node *standalone.Broker, guard *access.Guard) 
 	register(recordEndpoints, maxRecordCalls)
 }
 
+// handler serves one endpoint.
 type handler struct {
 	node     *standalone.Broker
 	guard    *access.Guard
-	slots    chan struct{}
+	slots    chan struct{} // a semaphore, shared by the endpoints of one table
 	endpoint endpoint
 }
 
+// envelope is the body of a successful response. Warnings say why Data is incomplete.
 type envelope struct {
 	Data     any      `json:"data"`
 	Warnings []string `json:"warnings"`
@@ -95,6 +99,8 @@ func (h handler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
+// serve authenticates the caller, waits for a slot and runs the endpoint. If it returns an error, it has
+// written no response.
 func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	if err := h.guard.CheckHost(req); err != nil {
 		return err
@@ -122,7 +128,7 @@ func (h handler) serve(w http.ResponseWriter, req *http.Request) (err error) {
 	if err := cmp.Or(r.query.err, err); err != nil {
 		return err
 	}
-	access.WriteJSON(w, http.StatusOK, envelope{data, list(r.warnings)})
+	access.WriteJSON(w, http.StatusOK, envelope{data, list(r.warnings)}) // list makes nil encode as []
 	return nil
 }
 

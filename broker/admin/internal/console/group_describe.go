@@ -13,6 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file loads the details of consumer groups. In its results, a nil number is unknown, and list makes a
+// nil slice encode as [] rather than null.
+
 // groupLoader fills in listed groups from their coordinators' responses.
 type groupLoader struct {
 	r    *request
@@ -22,6 +25,8 @@ type groupLoader struct {
 // describeGroups adds members, rebalances, offsets and lag to the groups.
 func describeGroups(r *request, groups []*group) {
 	l := groupLoader{r, map[string]*group{}}
+	// Each coordinator gets up to three requests: one for its classic groups, one for its KIP-848 groups,
+	// and one for the committed offsets of both.
 	classic := map[metadata.NodeID]*kmsg.DescribeGroupsRequest{}
 	consumer := map[metadata.NodeID]*kmsg.ConsumerGroupDescribeRequest{}
 	commits := map[metadata.NodeID]*kmsg.OffsetFetchRequest{}
@@ -35,7 +40,7 @@ func describeGroups(r *request, groups []*group) {
 			classic[node] = cmp.Or(classic[node], kmsg.NewPtrDescribeGroupsRequest())
 			classic[node].Groups = append(classic[node].Groups, g.ID)
 		}
-		all := kmsg.NewOffsetFetchRequestGroup()
+		all := kmsg.NewOffsetFetchRequestGroup() // without a topic list, it asks for all topics
 		all.Group = g.ID
 		commits[node] = cmp.Or(commits[node], kmsg.NewPtrOffsetFetchRequest())
 		commits[node].Groups = append(commits[node].Groups, all)
@@ -101,6 +106,7 @@ func (l groupLoader) addConsumer(d *kmsg.ConsumerGroupDescribeResponseGroup) {
 	}
 }
 
+// addRebalances reads the group's rebalance history, which pawl's coordinators send in a tagged field.
 func (l groupLoader) addRebalances(g *group, tags *kmsg.Tags) {
 	var err error
 	if g.rebalances, err = wire.RebalancesOf(tags); err != nil {
@@ -108,6 +114,8 @@ func (l groupLoader) addRebalances(g *group, tags *kmsg.Tags) {
 	}
 }
 
+// addMember adds m to the group and records it as the consumer of its assigned partitions. It hides the
+// topics that the caller may not describe.
 func (l groupLoader) addMember(g *group, m member) {
 	m.Assignment = list(slices.DeleteFunc(m.Assignment, func(t topicPartitions) bool { return !l.r.mayDescribe(topicResource, t.Topic) }))
 	for _, t := range m.Assignment {
@@ -121,6 +129,7 @@ func (l groupLoader) addMember(g *group, m member) {
 	g.MemberCount++
 }
 
+// addCommits records the group's committed offsets. A negative offset means that nothing is committed.
 func (l groupLoader) addCommits(d *kmsg.OffsetFetchResponseGroup) {
 	g := l.group(d.Group, d.ErrorCode)
 	if g == nil {
@@ -143,7 +152,8 @@ func (l groupLoader) addCommits(d *kmsg.OffsetFetchResponseGroup) {
 	}
 }
 
-// position returns the group's entry for a partition, or nil if there is no such partition.
+// position returns the group's entry for a partition, creating it on first use. It returns nil if there is
+// no such partition.
 func (l groupLoader) position(g *group, topic string, index int32) *position {
 	p, ok := l.r.partition(topic, index)
 	if ok && g.positions[p] == nil {
@@ -159,18 +169,21 @@ func (l groupLoader) addLag() {
 	for _, g := range l.byID {
 		partitions = slices.AppendSeq(partitions, maps.Keys(g.positions))
 	}
+	// Sort by topic, so that the ListOffsets requests name each topic once.
 	slices.SortFunc(partitions, func(a, b *metadata.Partition) int { return slices.Compare(a.Topic[:], b.Topic[:]) })
 	starts, ends := logBounds(l.r, partitions)
 	for _, g := range l.byID {
 		commitsKnown := g.Lag != nil
 		for partition, p := range g.positions {
-			from := lookup(starts, partition)
+			from := lookup(starts, partition) // a copy of the log start offset, or nil if it is unknown
 			if from != nil && p.Committed != nil {
+				// Lost counts the offsets that were deleted before the group consumed them.
 				*from, p.Lost = max(*from, *p.Committed), max(*from-*p.Committed, 0)
 			}
 			if p.EndOffset = lookup(ends, partition); commitsKnown {
 				p.Lag = distance(from, p.EndOffset)
 			}
+			// add returns nil if either term is nil, so one unknown partition makes the total unknown.
 			g.Lag, g.Topics = add(g.Lag, p.Lag), append(g.Topics, p.Topic)
 		}
 		slices.Sort(g.Topics)

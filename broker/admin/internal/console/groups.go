@@ -76,6 +76,7 @@ func getGroup(r *request) (any, error) {
 		return nil, err
 	}
 	found := findGroups(r, func(candidate string) bool { return candidate == id })
+	// A warning means that a broker did not list its groups, so the group may exist after all.
 	if len(found) == 0 && len(r.warnings) > 0 {
 		return nil, errors.New(r.warnings[0])
 	} else if len(found) == 0 {
@@ -90,6 +91,7 @@ func getGroup(r *request) (any, error) {
 	slices.SortFunc(positions, func(a, b *position) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
+	// list makes a nil slice encode as [] rather than null.
 	return groupDetail{g, list(g.members), paginate(&r.query, positions), list(g.rebalances)}, nil
 }
 

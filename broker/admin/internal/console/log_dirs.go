@@ -40,6 +40,8 @@ func summarizeDir(dir *kmsg.DescribeLogDirsResponseDir, monitored []health.LogDi
 	s := logDirSummary{Path: dir.Dir, State: "online"}
 	switch {
 	case dir.ErrorCode != 0:
+		// The response has no details of a failed directory. The monitor has them once it has seen the
+		// failure.
 		if s.State = "offline"; known.Offline {
 			s.Failure, s.Replicas = known.Failure, &known.Replicas
 		}

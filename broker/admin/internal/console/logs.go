@@ -38,7 +38,8 @@ func (r *request) partition(topic string, index int32) (*metadata.Partition, boo
 	return r.image.Partition(t.ID, index)
 }
 
-// listOffsets asks the leaders for the offsets at a timestamp.
+// listOffsets asks the leaders for the offsets at a timestamp. Failures become warnings of the request. The
+// partitions of a topic should be adjacent, so that they share one topic entry; duplicates are skipped.
 func listOffsets(r *request, partitions []*metadata.Partition, timestamp int64, isolation int8) offsets {
 	requests := map[metadata.NodeID]*kmsg.ListOffsetsRequest{}
 	seen := map[*metadata.Partition]bool{}
@@ -90,8 +91,9 @@ type replica struct {
 	node      metadata.NodeID
 }
 
-// replicaSizes returns sizes in bytes. As with DescribeLogDirs, a caller without
-// DESCRIBE on the cluster gets none.
+// replicaSizes returns the size in bytes of each replica of the partitions, leaving out the future replicas
+// of moves between directories. As with DescribeLogDirs, a caller without DESCRIBE on the cluster gets
+// none.
 func replicaSizes(r *request, partitions []*metadata.Partition) map[replica]int64 {
 	if len(partitions) == 0 || r.caller.RequireCluster(describe) != nil {
 		return nil

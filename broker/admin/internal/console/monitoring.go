@@ -25,7 +25,7 @@ const (
 
 func getHealth(r *request) (any, error) {
 	status := r.node.ClusterHealth()
-	if status.At == 0 {
+	if status.At == 0 { // the monitor has not produced a status yet
 		r.warn("health is unknown: this node is starting, or pawl.monitor.interval.ms is 0")
 	}
 	return status, nil
@@ -34,10 +34,14 @@ func getHealth(r *request) (any, error) {
 // timeRange returns the range that the query selects, in Unix milliseconds. It ends at the parameter
 // "to", by default just after now, and its length is the parameter "rangeMs", by default fallback.
 func (q *query) timeRange(fallback time.Duration) (from, to int64) {
+	// The arguments of q.int are the name, the default, the minimum and the maximum. JavaScript's integers
+	// are exact up to 1<<53.
 	to = q.int("to", time.Now().UnixMilli()+1, 1, 1<<53)
 	return max(0, to-q.int("rangeMs", fallback.Milliseconds(), 1, maxRange.Milliseconds())), to
 }
 
+// listSeries returns the history of the series that the parameter "names" lists, for the node that the
+// parameter "node" selects, or by default (-1) for all nodes.
 func listSeries(r *request) (any, error) {
 	q := history.Query{Names: strings.FieldsFunc(r.query.Get("names"), func(c rune) bool { return c == ',' })}
 	q.From, q.To = r.query.timeRange(time.Hour)
@@ -54,6 +58,7 @@ func listSeries(r *request) (any, error) {
 func listEvents(r *request) (any, error) {
 	kind := r.query.Get("kind")
 	q := history.EventQuery{Limit: maxEvents, Match: func(e *health.Event) bool {
+		// r.query.matches tests for the parameter "search".
 		return (kind == "" || e.Kind == kind) && r.query.matches(e.Name()+" "+e.Text) && r.mayDescribeBoth(e.Group, e.Topic)
 	}}
 	q.From, q.To = r.query.timeRange(maxRange)
@@ -84,7 +89,7 @@ func listForecasts(r *request) (any, error) {
 	for _, f := range r.node.Forecasts() {
 		view := forecast{f.Kind, f.Node, f.Group, f.Topic, f.LogDir, f.Firing, f.ETAMillis, f.Cause, f.NextStep, list(f.Evidence)}
 		switch {
-		case !r.mayDescribeBoth(f.Group, f.Topic):
+		case !r.mayDescribeBoth(f.Group, f.Topic): // hidden from this caller
 		case f.Firing:
 			firing = append(firing, view)
 		case !onlyFiring:

@@ -44,6 +44,7 @@ func getCluster(r *request) (any, error) {
 			if p.Leader == metadata.NoNode {
 				s.Offline++
 			} else if len(p.ISR) < len(p.Replicas)-len(p.Adding) {
+				// Replicas that a reassignment is still adding are not expected to be in sync.
 				s.UnderReplicated++
 			}
 		}
@@ -93,6 +94,8 @@ func listNodes(r *request) (any, error) {
 	return nodes, nil
 }
 
+// nodeState returns the most serious condition of a node. It must run after the broadcast in listNodes,
+// which marks the nodes that did not respond in r.failed.
 func nodeState(r *request, b *metadata.Broker) string {
 	switch {
 	case b.Fenced:

@@ -7,6 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// reassignment is a row of the reassignment list. From and To are the replicas before and after the move.
+// The byte counts are summed over the new replicas, and are nil if the leader's size is unknown.
 type reassignment struct {
 	Topic       string            `json:"topic"`
 	Partition   int32             `json:"partition"`
@@ -29,6 +31,7 @@ func listReassignments(r *request) (any, error) {
 	selected := paginate(&r.query, partitions)
 	sizes := replicaSizes(r, selected.Items)
 	return mapPage(selected, func(p *metadata.Partition) reassignment {
+		// During a reassignment, p.Replicas is the union of the old and the new replicas.
 		a := reassignment{Topic: r.topicName(p.Topic), Partition: p.Index, State: "copying",
 			From: without(p.Replicas, p.Adding), To: without(p.Replicas, p.Removing)}
 		if move, ok := r.image.PlannedMove(p.Topic, p.Index); ok && !p.Reassigning() {
@@ -37,6 +40,7 @@ func listReassignments(r *request) (any, error) {
 		if a.Reason = balance.Blocker(r.image, p, a.To); a.Reason != "" {
 			a.State = "blocked"
 		}
+		// Each new replica has to copy as many bytes as the leader has.
 		if size, ok := sizes[replica{p, p.Leader}]; ok {
 			a.CopiedBytes, a.TotalBytes = new(int64), new(int64)
 			for _, node := range without(a.To, a.From) {

@@ -24,14 +24,17 @@ const (
 	firstWindow = 4
 )
 
+// fetchFunc sends one Fetch request for the scanned partition, starting at offset.
 type fetchFunc func(offset int64) (*kmsg.FetchResponseTopicPartition, error)
 
-// scan finds the newest or oldest records in offsets [from, to) of one partition.
+// scan finds the newest or oldest records in offsets [from, to) of one partition. To build a page of
+// records, the caller runs a scan of each partition, merges their records, and asks each scan which offsets
+// the page has covered.
 type scan struct {
 	partition  int32
 	fetch      fetchFunc
 	from, to   int64
-	newest     bool
+	newest     bool   // scan backward, starting at the end of the range
 	contains   []byte // required in the key or the value
 	fieldBytes int    // size to which keys and values are truncated
 
@@ -54,6 +57,7 @@ func (s *scan) run(limit, budgetBytes int) error {
 			s.records = append(s.records, v)
 			return len(s.records) < limit
 		})
+		// The progress counts even if the read then failed.
 		if s.scanned = next - s.from; err != nil {
 			return err
 		}
@@ -61,14 +65,18 @@ func (s *scan) run(limit, budgetBytes int) error {
 	return nil
 }
 
-// runBackward reads windows of growing size, since Fetch only goes forward and
-// compaction, markers and the filter leave gaps of unknown length.
+// runBackward collects the newest records. Fetch only goes forward, so it reads a window of offsets
+// [start, end) just below those already scanned, and reverses the window's records. Each window is four
+// times as large as the last, since compaction, markers and the filter leave gaps of unknown length. The
+// cap on the size prevents overflow.
 func (s *scan) runBackward(limit, budgetBytes int) error {
 	for size := int64(firstWindow); s.to-s.scanned > s.from && len(s.records) < limit; size = min(4*size, 1<<40) {
 		end, wanted := s.to-s.scanned, limit-len(s.records)
 		start := max(s.from, end-size)
 		var window []recordView
 		for next := start; next < end; {
+			// Out of budget: discard the partly read window, which lacks its newest records. The first
+			// window is always completed, so that the scan makes progress.
 			if s.scanned > 0 && s.readBytes >= budgetBytes {
 				return nil
 			}
@@ -91,8 +99,8 @@ func (s *scan) runBackward(limit, budgetBytes int) error {
 	return nil
 }
 
-// read fetches once and yields the matching records in [from, to). It returns the
-// first offset that it did not examine, which is beyond from unless it fails.
+// read fetches once and yields the matching records in [from, to), until yield returns false or the budget
+// is spent. It returns the first offset that it did not examine, which is beyond from unless it fails.
 func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool) (next int64, err error) {
 	data, err := s.fetch(from)
 	if err != nil {
@@ -103,6 +111,8 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 	}
 	aborted := newAbortFilter(data.AbortedTransactions)
 	next = from
+	// Read batches until the offset has advanced, whatever the budget, and then while both offsets and
+	// budget remain. record.Cut validates the first batch of rest and splits it off.
 	for rest := data.RecordBatches; next == from || next < to && s.readBytes < budgetBytes; {
 		var batch record.Batch
 		if batch, rest, err = record.Cut(rest); err != nil && next > from {
@@ -116,6 +126,7 @@ func (s *scan) read(from, to int64, budgetBytes int, yield func(recordView) bool
 				if err != nil {
 					return next, fmt.Errorf("offsets %d to %d cannot be shown: %w", batch.BaseOffset(), batch.LastOffset(), err)
 				}
+				// Decompressed bytes count against the budget too. The 1 makes even an empty record count.
 				if batch.Codec() != codec.None {
 					s.readBytes += 1 + len(e.Key) + len(e.Value) + len(e.RawHeaders)
 				}
@@ -135,7 +146,8 @@ func (s *scan) matches(e codec.Entry) bool {
 }
 
 // covered returns the range of offsets that the page accounts for: it was scanned, and merge has taken
-// all its matching records.
+// all its matching records. Records that are still in s.records did not fit on the page, so the range
+// stops short of the first of them.
 func (s *scan) covered() (from, to int64) {
 	switch {
 	case s.newest && len(s.records) > 0:
@@ -152,6 +164,7 @@ func (s *scan) covered() (from, to int64) {
 func merge(scans []*scan, limit int) []recordView {
 	merged := []recordView{}
 	for len(merged) < limit {
+		// Select the scan whose next record is the newest, or in forward scans the oldest.
 		var best *scan
 		for _, s := range scans {
 			if len(s.records) > 0 && (best == nil || s.newest == (s.records[0].Timestamp >= best.records[0].Timestamp)) {
@@ -170,8 +183,8 @@ type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
 
 // abortFilter identifies the markers and aborted batches of one fetch response (KIP-98).
 type abortFilter struct {
-	upcoming []abortedTransaction // by first offset
-	active   map[record.ProducerID]bool
+	upcoming []abortedTransaction       // not reached yet, sorted by first offset
+	active   map[record.ProducerID]bool // producers inside an aborted transaction, until its marker
 }
 
 func newAbortFilter(aborted []abortedTransaction) *abortFilter {

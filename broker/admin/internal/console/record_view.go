@@ -64,6 +64,8 @@ func viewPayload(data []byte, maxBytes int) *payload {
 	}
 	size := min(len(data), maxBytes)
 	end := size
+	// If the cut falls inside a character, move it back to that character's start, which is at most
+	// UTFMax-1 bytes away.
 	for end < len(data) && end > 0 && size-end < utf8.UTFMax-1 && !utf8.RuneStart(data[end]) {
 		end--
 	}

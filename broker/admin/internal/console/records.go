@@ -23,11 +23,11 @@ import (
 // Limits of one call for records.
 const (
 	maxScanPartitions = 256
-	maxScanBytes      = 64 << 20 // shared by the partitions
-	maxCandidates     = 1024     // records held before the partitions are merged
-	fetchBytes        = 256 << 10
-	previewBytes      = 4 << 10 // of a key, a value, and all headers, in a list
-	detailBytes       = 1 << 20 // likewise, for a single record
+	maxScanBytes      = 64 << 20  // shared by the partitions
+	maxCandidates     = 1024      // records held before the partitions are merged
+	fetchBytes        = 256 << 10 // of one Fetch request
+	previewBytes      = 4 << 10   // of a key, a value, and all headers, in a list
+	detailBytes       = 1 << 20   // likewise, for a single record
 )
 
 type recordPage struct {
@@ -49,6 +49,7 @@ func parseCursor(text string) (cursor, error) {
 	}
 	for pair := range strings.SplitSeq(text, ",") {
 		left, right, _ := strings.Cut(pair, ":")
+		// The bit sizes admit exactly the non-negative values of int32 and int64.
 		partition, err1 := strconv.ParseUint(left, 10, 31)
 		offset, err2 := strconv.ParseUint(right, 10, 63)
 		if err1 != nil || err2 != nil || len(c) == maxScanPartitions {
@@ -77,10 +78,11 @@ func (q *query) cursor(name string) cursor {
 
 // recordQuery selects the newest or oldest records of a range of offsets.
 type recordQuery struct {
-	partitions    []*metadata.Partition
-	newest        bool
-	limit         int
-	offset, time  int64 // lower bounds; time is -1 if not given
+	partitions   []*metadata.Partition
+	newest       bool
+	limit        int
+	offset, time int64 // lower bounds; time is -1 if not given
+	// after and before bound each partition's range: after includes its offsets, and before does not.
 	after, before cursor
 	isolation     int8
 }
@@ -93,6 +95,8 @@ func readableTopic(r *request) (*metadata.Topic, error) {
 	return r.topic(read)
 }
 
+// parseRecordQuery reads the query parameters. The arguments of r.query.int are the name, the default, the
+// minimum and the maximum. A default of -1 marks a parameter that was not given.
 func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 	q := recordQuery{
 		partitions: slices.Collect(r.image.Partitions(t.ID)),
@@ -115,7 +119,8 @@ func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 	return q, r.query.err
 }
 
-// scans returns a scan of the selected range of each available partition.
+// scans returns a scan of the selected range of each partition. It skips a partition whose leader did not
+// return its offsets.
 func (q recordQuery) scans(r *request) (scans []*scan, err error) {
 	starts, ends := listOffsets(r, q.partitions, earliest, q.isolation), listOffsets(r, q.partitions, latest, q.isolation)
 	if q.time >= 0 {
@@ -127,6 +132,7 @@ func (q recordQuery) scans(r *request) (scans []*scan, err error) {
 		if !hasStart || !hasEnd {
 			continue
 		}
+		// With several partitions, an offset beyond the end of one only makes that range empty.
 		if len(q.partitions) == 1 && q.offset > end {
 			return nil, access.Errorf(http.StatusBadRequest, "offset %d is out of range: partition %d ends at %d", q.offset, p.Index, end)
 		}
@@ -136,12 +142,15 @@ func (q recordQuery) scans(r *request) (scans []*scan, err error) {
 		if before, ok := q.before[p.Index]; ok {
 			end = min(end, before)
 		}
+		// The range starts at the highest of the lower bounds, and is empty if that is beyond its end.
 		scans = append(scans, &scan{partition: p.Index, fetch: fetcher(r, p, q.isolation), from: min(end, max(start, q.offset, q.after[p.Index])), to: end,
 			newest: q.newest, contains: []byte(r.query.Get("contains")), fieldBytes: previewBytes})
 	}
 	return scans, nil
 }
 
+// listRecords returns one page of records. For the next page, the client passes Start as "before" if the
+// order is newest first, and otherwise End as "after".
 func listRecords(r *request) (any, error) {
 	t, err := readableTopic(r)
 	if err != nil {
@@ -155,6 +164,7 @@ func listRecords(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The partitions that have offsets to scan share the limits on records and bytes equally.
 	nonEmpty := slices.DeleteFunc(slices.Clone(scans), func(s *scan) bool { return s.from == s.to })
 	for _, s := range nonEmpty {
 		if err := s.run(min(q.limit, maxCandidates/len(nonEmpty)), maxScanBytes/len(nonEmpty)); err != nil {
@@ -164,6 +174,7 @@ func listRecords(r *request) (any, error) {
 	result := recordPage{Records: merge(scans, q.limit)}
 	start, end := q.before, q.after // an unavailable partition keeps its position
 	for _, s := range scans {
+		// The page covers the offsets that were scanned and whose matching records are all on the page.
 		from, to := s.covered()
 		start[s.partition], end[s.partition] = from, to
 		result.More = result.More || to-from < s.to-s.from
@@ -172,6 +183,7 @@ func listRecords(r *request) (any, error) {
 	return result, nil
 }
 
+// getRecord returns the record at one offset, with more of its key, value and headers than a list shows.
 func getRecord(r *request) (any, error) {
 	t, err := readableTopic(r)
 	if err != nil {
@@ -179,7 +191,7 @@ func getRecord(r *request) (any, error) {
 	}
 	notFound := access.Errorf(http.StatusNotFound, "topic %s has no record at partition %q, offset %q", t.Name, r.path("partition"), r.path("offset"))
 	index, err1 := strconv.ParseUint(r.path("partition"), 10, 31)
-	offset, err2 := strconv.ParseUint(r.path("offset"), 10, 62)
+	offset, err2 := strconv.ParseUint(r.path("offset"), 10, 62) // 62 bits, so that offset+1 cannot overflow
 	p, ok := r.image.Partition(t.ID, int32(index))
 	if err1 != nil || err2 != nil || !ok {
 		return nil, notFound

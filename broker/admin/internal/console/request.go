@@ -36,13 +36,13 @@ type request struct {
 	node   *standalone.Broker
 	image  metadata.Image
 	caller access.Caller
-	path   func(name string) string
+	path   func(name string) string // returns the value of a wildcard in the URL pattern
 	query  query
 
 	// client has the node's own permissions, so handlers must authorize the caller themselves. Each call
 	// has its own client, since a blocked Kafka request delays its whole connection.
 	client   *kgo.Client
-	failed   map[metadata.NodeID]bool
+	failed   map[metadata.NodeID]bool // true for the nodes to which a request of this call failed
 	warnings []string
 }
 
@@ -108,6 +108,8 @@ func (q *query) reject(format string, args ...any) {
 	}
 }
 
+// int returns an integer parameter, or fallback if it is absent. A value outside [lowest, highest] sets
+// q.err. The fallback itself may be outside that range.
 func (q *query) int(name string, fallback, lowest, highest int64) int64 {
 	if q.Get(name) == "" {
 		return fallback

@@ -67,13 +67,15 @@ func topicSummarizer(r *request, topics ...*metadata.Topic) func(*metadata.Topic
 		s := topicSummary{Name: t.Name, ID: t.ID.String(), Internal: metadata.IsInternal(t.Name), Partitions: t.Partitions,
 			Records: new(int64), SizeBytes: new(int64)}
 		for p := range r.image.Partitions(t.ID) {
-			factor := len(p.Replicas) - len(p.Adding)
+			factor := len(p.Replicas) - len(p.Adding) // without the replicas that a reassignment is adding
 			s.ReplicationFactor = max(s.ReplicationFactor, factor)
 			if p.Leader == metadata.NoNode {
 				s.Offline++
 			} else if len(p.ISR) < factor {
 				s.UnderReplicated++
 			}
+			// lookup returns nil for an unknown value, and add propagates nil, so one unknown partition
+			// makes the topic's total unknown.
 			s.Records = add(s.Records, distance(lookup(starts, p), lookup(ends, p)))
 			s.SizeBytes = add(s.SizeBytes, lookup(sizes, replica{p, p.Leader}))
 		}

@@ -12,8 +12,9 @@ import (
 
 func isController(s *telemetry.Sample) bool { return s.Quorum.Leader == s.Node }
 
-// writeCluster writes the metrics of the whole cluster. Dashboards sum them over all
-// nodes, so only the active controller has them.
+// writeCluster writes the metrics of the whole cluster. Dashboards sum them over all nodes, so only the
+// active controller reports them. The other nodes use an empty image, which yields zeros and no labelled
+// series. topics limits the number of per-topic series.
 func writeCluster(w *writer, s *telemetry.Sample, topics *limit) {
 	var image metadata.Image
 	if isController(s) {
@@ -54,6 +55,7 @@ func writeQuorum(w *writer, s *telemetry.Sample) {
 	w.gauge(raft+"high_watermark", "Committed entries of the metadata log.").int("", q.CommitIndex)
 	w.gauge(raft+"log_end_offset", "Durable entries of the metadata log.").int("", q.LastIndex)
 
+	// Raft messages arrive as QuorumMessages requests, so that API's statistics count what was received.
 	var received telemetry.Request
 	for _, r := range s.Requests {
 		if r.Key == api.QuorumMessages.Int16() {
@@ -66,6 +68,7 @@ func writeQuorum(w *writer, s *telemetry.Sample) {
 	w.counter(channel+"incoming_byte_total", "Bytes of Raft messages received, with framing.").int("", received.Bytes)
 }
 
+// quorumState returns the name that KRaft has for the node's role.
 func quorumState(s *telemetry.Sample) string {
 	switch q := &s.Quorum; {
 	case isController(s):

@@ -24,14 +24,19 @@ func (p *progress) add(other progress) {
 // groups[i].Offsets[j]. An offset beyond pawl.metrics.max.offsets gets no series of its own, but still
 // counts in the totals.
 func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limits) {
+	// A row is the labels and the value of one series. A limit's admit method uses up one of its series,
+	// and returns false if none is left.
 	var admitted rows[*telemetry.Group]
 	var byPartition, byTopic, byGroup rows[progress]
 	states := map[string]int64{}
 	for i := range groups {
 		g := &groups[i]
+		// Every group is counted by state, even one that gets no series of its own.
 		if states[g.State]++; !limits.groups.admit() {
 			continue
 		}
+		// The offsets are sorted by topic. topic is the topic of this group's last row in byTopic. A topic
+		// gets a row with its first admitted offset.
 		id, topic, total := label("consumergroup", g.ID), "", progress{}
 		for j, o := range g.Offsets {
 			p := progress{o.Offset, lags[i][j]}
@@ -45,6 +50,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limi
 			if o.Offset < 0 { // a negative offset means that nothing is committed
 				continue
 			}
+			// Add the offset to the group's total and, if its topic has a row, to that row.
 			if total.add(p); o.Topic == topic {
 				byTopic[len(byTopic)-1].item.add(p)
 			}

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// The waits of a scrape must add up to less than Prometheus's default timeout of 10 s.
+	// sampleTimeout bounds the wait for the event loop. Together with the timeouts in lag.go, it must stay
+	// below Prometheus's default scrape timeout of 10 s.
 	sampleTimeout = 3 * time.Second
 	writeTimeout  = 30 * time.Second
 	// maxScrapes bounds the memory of concurrent scrapes. Further ones wait.
@@ -29,8 +30,8 @@ const (
 type handler struct {
 	broker  *standalone.Broker
 	scrapes chan struct{} // a semaphore
-	process *process
-	window  window
+	process *process      // collects the Go runtime and process metrics
+	window  window        // the counters of earlier scrapes, for the metrics that are averages
 	lag     lagTracker
 }
 
@@ -72,6 +73,8 @@ func acceptsGzip(header string) bool {
 	return false
 }
 
+// scrape writes all metrics. Most come from a sample, a snapshot that is taken on the event loop. If the
+// loop does not respond in time, scrape writes only those that need no sample.
 func (h *handler) scrape(ctx context.Context, w *writer) {
 	sampleCtx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()

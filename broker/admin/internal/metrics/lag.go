@@ -19,8 +19,8 @@ const (
 
 // lag is the distance from a committed offset to the high watermark.
 type lag struct {
-	records, millis int64
-	unknown         bool // the leader did not respond
+	records, millis int64 // millis is the estimated age of the oldest unconsumed record
+	unknown         bool  // the end offset is not known, or nothing is committed
 }
 
 type partitionID struct {
@@ -51,7 +51,9 @@ type position struct {
 	offset    int64
 }
 
-// measure returns the lag of each offset of each group.
+// measure returns the lag of each offset of each group: result[i][j] belongs to groups[i].Offsets[j]. It
+// fetches the end offsets, estimates the lags from the timelines, and refines the imprecise estimates by
+// reading record timestamps.
 func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowMillis int64, logs logReader) [][]lag {
 	var positions []position
 	consumed := map[partitionID]bool{}
@@ -126,7 +128,8 @@ func (t *lagTracker) probe(ctx context.Context, positions map[position]bool, log
 		}
 		millis, ok := logs.timestamp(ctx, p.partition, p.offset)
 		t.mu.Lock()
-		// A concurrent scrape may have changed the timeline.
+		// pin adds the record's time to the timeline. It needs a point whose end offset is above the record
+		// (line.after finds it), and a concurrent scrape may have removed that point.
 		if line := t.timelines[p.partition]; ok && line.after(p.offset) < len(line) {
 			line.pin(p.offset, millis)
 			t.timelines[p.partition] = line

@@ -18,7 +18,7 @@ import (
 // Timestamps for ListOffsets.
 const (
 	latestOffset = -1
-	firstRecord  = 0
+	firstRecord  = 0 // finds the first record with a timestamp of at least 0, which is the oldest
 )
 
 // logClient reads end offsets and record timestamps for the lag metrics of one scrape; it implements
@@ -88,6 +88,8 @@ func (c *logClient) request(ctx context.Context, to metadata.NodeID, req kmsg.Re
 	}
 }
 
+// endOffsets returns the high watermarks of the wanted partitions, asking the remote leaders in parallel.
+// It omits the partitions for which it gets no response.
 func (c *logClient) endOffsets(ctx context.Context, wanted map[partitionID]bool) map[partitionID]int64 {
 	ends := make(map[partitionID]int64, len(wanted))
 	for i := range c.sample.Partitions {
@@ -144,6 +146,8 @@ func (c *logClient) listOffsets(ctx context.Context, leader metadata.NodeID, ids
 	return found
 }
 
+// timestamp returns the approximate time of the record at offset: the maximum timestamp of its batch, which
+// can be read without decompression.
 func (c *logClient) timestamp(ctx context.Context, id partitionID, offset int64) (millis int64, ok bool) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = id.index, offset, 1 // the first batch is returned whole

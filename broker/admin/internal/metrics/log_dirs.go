@@ -32,7 +32,7 @@ func writeLogDirs(w *writer, dirs []telemetry.Dir) {
 // replicasInLostDirs counts the local replicas whose directory has failed or is gone. They are
 // closed, so Sample.Replicas lacks them.
 func replicasInLostDirs(s *telemetry.Sample) (n int64) {
-	if s.Image.LogDirs(s.Node) == nil {
+	if s.Image.LogDirs(s.Node) == nil { // the node has never had more than one directory
 		return 0
 	}
 	for p := range s.Image.PartitionsOf(s.Node) {

@@ -13,17 +13,17 @@ const rateWindow = 30 * time.Second
 
 // totals are the counters behind the metrics that Kafka reports as recent averages.
 type totals struct {
-	elapsed, loopIdle, cpu time.Duration
-	appended, fetched      int64
-	commits                telemetry.Histogram
+	elapsed, loopIdle, cpu time.Duration       // uptime, idle time of the event loop, and process CPU time
+	appended, fetched      int64               // metadata log entries added as leader and as follower
+	commits                telemetry.Histogram // commit latencies of the metadata log
 }
 
 func totalsOf(s *telemetry.Sample, cpu time.Duration) totals {
 	return totals{s.Uptime, s.Host.LoopIdle, cpu, s.Quorum.Appended, s.Quorum.Fetched, s.Quorum.Commits}
 }
 
-// window remembers the totals of two earlier scrapes, so that several scrapers do not
-// shorten each other's interval.
+// window remembers the totals of two earlier scrapes that are at least rateWindow apart. Rates are measured
+// from the older one, so that several scrapers do not shorten each other's interval.
 type window struct {
 	mu           sync.Mutex
 	older, newer totals

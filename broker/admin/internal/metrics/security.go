@@ -11,11 +11,12 @@ import (
 
 // This file writes the metrics of connections, authentication, certificates, ACLs and quotas.
 
+// writeListeners writes one series per listener name, summed over the sockets that share the name.
 func writeListeners(w *writer, stats []tcp.ListenerStats) {
 	const prefix = "kafka_server_socket_server_metrics_"
 	type listener = tcp.ListenerStats
 	slices.SortFunc(stats, func(a, b listener) int { return cmp.Compare(a.Name, b.Name) })
-	var all rows[[]listener] // sockets may share a name
+	var all rows[[]listener] // one row per name, holding its sockets
 	for i, l := range stats {
 		if i == 0 || l.Name != stats[i-1].Name {
 			all.add(label("listener", l.Name), nil)

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	maxPoints = 24
+	maxPoints = 24 // observe thins a timeline to this length
 	// An estimate is precise if its error is at most preciseMillis or half of the age.
 	preciseMillis = 90_000
 )
@@ -33,8 +33,8 @@ func (t *timeline) observe(now point) {
 	*t = append(points, now)
 }
 
-// leastUseful returns the inner point whose removal leaves the smallest gap relative to
-// its age, so that resolution falls with age.
+// leastUseful returns the index of the inner point whose removal leaves the smallest gap relative to its
+// age, so that resolution falls with age. The age has 1 added to avoid a division by zero.
 func (t timeline) leastUseful(nowMillis int64) (index int) {
 	least := math.Inf(1)
 	for i := 1; i < len(t)-1; i++ {
@@ -50,19 +50,21 @@ func (t timeline) after(offset int64) int {
 	return sort.Search(len(t), func(i int) bool { return t[i].end > offset })
 }
 
-// age estimates the age of a record at the last observation. If the record precedes the
-// timeline, the result is a lower bound.
+// age estimates the age of the record at offset, as of the last observation. If the record precedes the
+// timeline, the result is a lower bound. The timeline must not be empty.
 func (t timeline) age(offset int64) (millis int64, precise bool) {
 	i, now := t.after(offset), t[len(t)-1].millis
 	switch i {
-	case len(t):
+	case len(t): // the record has not been written yet
 		return 0, true
-	case 0:
+	case 0: // the record already existed at the first point
 		return now - t[0].millis, false
 	}
+	// The record was written between these two points, so its age is from least to least+gap.
 	from, to := t[i-1], t[i]
 	least, gap := now-to.millis, to.millis-from.millis
-	// Interpolate between the two points, assuming that records were written at a steady rate.
+	// Interpolate, assuming that records were written at a steady rate. later is the fraction of the
+	// interval's records that follow this one.
 	later := float64(to.end-offset-1) / float64(to.end-from.end)
 	return least + int64(later*float64(gap)), gap <= max(preciseMillis, least/2)
 }
@@ -76,5 +78,6 @@ func (t *timeline) pin(offset, millis int64) {
 	} else if i > 0 {
 		millis = max(millis, (*t)[i-1].millis)
 	}
+	// Two points with the same time enclose the record, so that age returns an exact result for it.
 	*t = slices.Insert(*t, i, point{millis, offset}, point{millis, offset + 1})
 }

@@ -13,6 +13,7 @@ import (
 func writeTopics(w *writer, s *telemetry.Sample, limit *limit) {
 	const prefix = "kafka_server_brokertopicmetrics_"
 	type topic = *telemetry.Topic
+	// Row 0 has no labels and holds the node's total traffic. It has no size, so the size gauge skips it.
 	all := rows[topic]{{item: &telemetry.Topic{Traffic: s.Traffic}}}
 	for i := range s.Topics {
 		if limit.admit() {
@@ -38,6 +39,8 @@ type partitionState struct {
 // writePartitions writes the series of single partitions. Each replica reports its size.
 // The rest comes from the leader, or from the controller if there is no leader.
 func writePartitions(w *writer, s *telemetry.Sample, limit *limit) {
+	// local has the replicas on this node, and led those that it leads. states has the partitions whose
+	// metadata this node reports. limit.admit uses up one of the allowed partitions, or returns false.
 	type replica = *telemetry.Partition
 	var local, led rows[replica]
 	var states rows[partitionState]
@@ -75,6 +78,8 @@ func writePartitions(w *writer, s *telemetry.Sample, limit *limit) {
 	writePartitionStates(w, states)
 }
 
+// writeFollowerLag writes each follower's total lag over all led partitions, including those beyond the
+// limit.
 func writeFollowerLag(w *writer, partitions []telemetry.Partition) {
 	lag := map[metadata.NodeID]int64{}
 	for i := range partitions {

@@ -42,9 +42,11 @@ func (l labels) and(more labels) labels {
 	return l + "," + more
 }
 
-// writer streams the Prometheus text format. Unlike a client_golang registry, it does not
-// allocate, hash or sort each series, which would dominate a large scrape. The caller must
-// keep series unique. Write errors surface when out is flushed.
+// writer streams the Prometheus text format. counter, gauge and histogram begin a metric family, and the
+// following calls of int, float or buckets each add a series to it.
+//
+// Unlike a client_golang registry, it does not allocate, hash or sort each series, which would dominate a
+// large scrape. The caller must keep series unique. Write errors surface when out is flushed.
 type writer struct {
 	out    *bufio.Writer
 	family string // that the next series belong to
