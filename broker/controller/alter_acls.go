@@ -72,6 +72,7 @@ func (c *Controller) createACLs(m metadata.Image, req *kmsg.CreateACLsRequest) R
 // deleteACLs removes the ACLs that match any filter, and lists each under every filter that it matches.
 func (c *Controller) deleteACLs(m metadata.Image, req *kmsg.DeleteACLsRequest) Result {
 	err := c.checkACLSupport(m)
+	// Every filter is compared with every ACL, so bound the product of their numbers.
 	if n := m.ACLs().Len(); err == nil && n > 0 && len(req.Filters) > maxACLComparisons/n {
 		err = fmt.Errorf("%w: %d filters; with %d ACLs the limit per request is %d", metadata.ErrInvalidRequest, len(req.Filters), n, maxACLComparisons/n)
 	}
@@ -97,7 +98,7 @@ func (c *Controller) deleteACLs(m metadata.Image, req *kmsg.DeleteACLsRequest) R
 				})
 			}
 		}
-		if matchBytes > before {
+		if matchBytes > before { // at least one filter matched
 			records = append(records, &metadata.ACLChange{ACL: *a, Remove: true})
 		}
 		if len(records) > c.cfg.MaxRecords || matchBytes > maxMatchBytes {

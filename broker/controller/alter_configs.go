@@ -125,6 +125,8 @@ func (d *draft) alterResource(r resource, occurrences int, ops []configOp, repla
 	return fmt.Errorf("%w: configs of resource type %d cannot be altered", metadata.ErrInvalidRequest, r.kind)
 }
 
+// alterTopic adds the records that change a topic's overrides. It validates the changes first, so an
+// invalid config takes precedence over an unknown topic.
 func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	t, found := d.image.Topic(name)
 	var before []metadata.Config
@@ -157,6 +159,8 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	return d.configure(records, func(next metadata.Image) []metadata.Record { return clearELRs(next, t.ID) })
 }
 
+// alterBroker adds the records that change the dynamic configs of a broker or, for an empty name, the
+// cluster-wide defaults.
 func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error {
 	node := metadata.EveryBroker
 	if name != "" {
@@ -174,6 +178,8 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	}
 	var records []metadata.Record
 	diff(before, after, func(c metadata.Config, unset bool) {
+		// diff calls this for each config that changes. Validate those that get a value, and keep the first
+		// error.
 		if !unset && err == nil {
 			err = cmp.Or(metadata.ValidateDynamic(node, c), d.image.CheckBrokerConfigLevel(c.Name),
 				checkPlacementConfig(d.image, node, c.Name), checkAlertConfig(d.image, node, c.Name))
@@ -190,6 +196,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 		return err
 	}
 	return d.configure(records, func(next metadata.Image) []metadata.Record {
+		// A lower default of min.insync.replicas may let partitions commit again, which ends their ELRs.
 		var more []metadata.Record
 		for t := range next.Topics() {
 			if next.MinISR(t) < d.image.MinISR(t) {
@@ -226,8 +233,8 @@ func (d *draft) configure(records []metadata.Record, consequences func(next meta
 	return d.add(append(records, consequences(next)...)...)
 }
 
-// clearELRs returns records that clear the ELR of each partition of the topic whose ISR
-// meets the minimum size in m.
+// clearELRs returns records that clear the eligible leader replicas (ELR) of each partition of the topic
+// whose ISR meets the minimum size in m. Such a partition can commit records that its ELR members lack.
 func clearELRs(m metadata.Image, topic metadata.TopicID) []metadata.Record {
 	var records []metadata.Record
 	for p := range m.Partitions(topic) {

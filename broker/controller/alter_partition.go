@@ -121,6 +121,8 @@ func (s *sequence) alterISR(p *metadata.Partition, a *isrRequest) (*metadata.Par
 	to := *p
 	to.ISR, _ = a.isr()
 	to.Recovering = a.entry.LeaderRecoveryState == recovering
+	// change completes a finished reassignment and runs an election, in which (mode online) the leader
+	// normally stays. It returns nil if the state is the same as before.
 	q := s.change(p, to, online)
 	if q == nil { // only the partition epoch changes
 		same := *p
@@ -128,6 +130,7 @@ func (s *sequence) alterISR(p *metadata.Partition, a *isrRequest) (*metadata.Par
 		q = &same
 	}
 	s.records = append(s.records, q)
+	// The record stands in every case. An error only tells the sender that it no longer leads.
 	switch {
 	case q.Leader == p.Leader:
 		return q, nil
@@ -140,6 +143,7 @@ func (s *sequence) alterISR(p *metadata.Partition, a *isrRequest) (*metadata.Par
 // recovering is Kafka's LeaderRecoveryState of a leader after an unclean election.
 const recovering = 1
 
+// checkISRChange returns the error, if any, that the rules at the top of this file give an ISR change.
 func (s *sequence) checkISRChange(p *metadata.Partition, a *isrRequest) error {
 	isr, epochs := a.isr()
 	leaderEpoch, epoch := record.LeaderEpoch(a.entry.LeaderEpoch), metadata.PartitionEpoch(a.entry.PartitionEpoch)

@@ -46,6 +46,8 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 	resp.Version = req.Version
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange || len(req.Topics) == 0
 	resp.Topics = []kmsg.AlterPartitionAssignmentsResponseTopic{}
+	// accepted has the target of each partition that the request has already reassigned. The batch collects
+	// the records of the whole request.
 	accepted := map[partitionName][]metadata.NodeID{}
 	b := c.batch(m)
 	for i := range req.Topics {
@@ -76,8 +78,9 @@ func (c *Controller) AlterPartitionReassignments(m metadata.Image, req *kmsg.Alt
 
 var errConflictingReassignment = fmt.Errorf("%w: the request already assigns other replicas to the partition", metadata.ErrInvalidRequest)
 
-// reassignmentTarget validates the requested replicas of a partition. Nil replicas cancel
-// its reassignment.
+// reassignmentTarget validates the requested replicas of a partition, and returns the partition and its
+// target replicas. Nil replicas cancel its reassignment. keepFactor forbids a change of the replication
+// factor.
 func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFactor bool) (*metadata.Partition, []metadata.NodeID, error) {
 	t, p, err := b.find(name)
 	switch {
@@ -98,13 +101,16 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 	return p, target, nil
 }
 
-// reassignTo starts a reassignment, which replaces the partition's planned move.
+// reassignTo starts a reassignment. It first removes the partition's planned move, which is a reassignment
+// that a rebalance plan has queued but not started.
 func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) error {
 	if _, planned := b.image.PlannedMove(p.Topic, p.Index); planned {
 		if err := b.add(unplanned(p)); err != nil {
 			return err
 		}
 	}
+	// change completes the reassignment if it already can, and elects a leader if necessary. It returns nil
+	// if the partition's state stays the same.
 	if q := b.change(p, b.withReassignment(p, target), online); q != nil {
 		return b.add(q)
 	}
@@ -118,6 +124,8 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
 	q, before := *p, originalReplicas(p)
 	adding, removing := without(target, before), without(before, target)
+	// gone starts as all abandoned replicas, and ends as those that are removed at once. One that is in the
+	// ISR and unfenced may have led recently.
 	gone := without(p.Replicas, slices.Concat(target, removing))
 	kept := slices.DeleteFunc(intersect(gone, p.ISR), func(n metadata.NodeID) bool { return !d.unfenced(n) })
 	if belowMinISRWithout(d.image, p, gone, target) {

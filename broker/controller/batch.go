@@ -57,6 +57,7 @@ func (b *batch) add(records ...metadata.Record) error {
 // finish applies the batch to the draft and returns all records.
 func (b *batch) finish() []metadata.Record {
 	if len(b.records) > 0 {
+		// This cannot fail, since batch.add has checked the same limits.
 		err := b.draft.add(b.records...)
 		assert.That(err == nil, "controller: decision exceeds the batch limit")
 	}

@@ -35,6 +35,7 @@ func (c *Controller) alterClientQuotas(m metadata.Image, req *kmsg.AlterClientQu
 	if err := requireOperationsLevel(m); err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
+	// With a nil error, ErrorResponse returns a successful entry for each entry of the request.
 	resp := wire.ErrorResponse(req, nil).(*kmsg.AlterClientQuotasResponse)
 	var records []metadata.Record
 	seen := map[metadata.QuotaEntity]bool{}
@@ -67,6 +68,7 @@ func component(e *metadata.QuotaEntity, entityType string) *metadata.QuotaName {
 	return nil
 }
 
+// quotaName converts an entity name of the protocol, in which null means the default entity.
 func quotaName(name *string) metadata.QuotaName {
 	if name == nil {
 		return metadata.QuotaName{Present: true, Default: true}
@@ -74,6 +76,7 @@ func quotaName(name *string) metadata.QuotaName {
 	return metadata.QuotaName{Present: true, Name: *name}
 }
 
+// quotaEntity validates and converts an entity: a user, a client id, or both.
 func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (e metadata.QuotaEntity, err error) {
 	if len(parts) == 0 {
 		return e, invalidQuota("the entity is empty")
@@ -95,6 +98,8 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (e metadata.Q
 	return e, nil
 }
 
+// quotaChanges returns one record for each operation on an entity. A record with the value 0 removes the
+// quota.
 func quotaChanges(entity metadata.QuotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp) (records []metadata.Record, err error) {
 	seen := map[string]bool{}
 	for _, op := range ops {
@@ -122,6 +127,7 @@ func (v *View) describeClientQuotas(req *kmsg.DescribeClientQuotasRequest) *kmsg
 		return resp
 	}
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
+	// The quotas are sorted by entity, so those of one entity are adjacent and share a response entry.
 	var last metadata.QuotaEntity
 	for q := range v.Image.Quotas().All() {
 		if !matchesQuotaFilter(q.Entity, req) {
@@ -157,6 +163,8 @@ func validateQuotaFilter(filter []kmsg.DescribeClientQuotasRequestComponent) err
 	return nil
 }
 
+// matchesQuotaFilter reports whether the entity has every component of the filter, with the given name
+// unless any name matches. A strict filter also requires that the entity has no other component.
 func matchesQuotaFilter(e metadata.QuotaEntity, req *kmsg.DescribeClientQuotasRequest) bool {
 	for _, c := range req.Components {
 		name := component(&e, c.EntityType)

@@ -13,9 +13,9 @@ import (
 // therefore waits until each other broker has sent a heartbeat or timed out, and then fences
 // all the dead processes together, its own predecessor included.
 
-// Postpones reports whether req is the registration of the controller's own broker and
-// must wait until the other brokers have sent a heartbeat or timed out. The broker
-// retries it.
+// Postpones reports whether req is the registration of the controller's own broker and must wait until the
+// other brokers have sent a heartbeat or timed out. The broker retries it. For such a registration,
+// Postpones also stores its result in s.coldStart, which delays fencing; see earliestFence.
 func (s *Sessions) Postpones(m metadata.Image, req kmsg.Request) bool {
 	r, ok := req.(*kmsg.BrokerRegistrationRequest)
 	if !ok || metadata.NodeID(r.BrokerID) != s.cfg.Node {
@@ -49,6 +49,7 @@ func (s *Sessions) earliestFence() clock.Instant {
 	return s.silentUntil()
 }
 
+// sharesAnISR reports whether one of the node's partitions has more than one replica in its ISR.
 func sharesAnISR(m metadata.Image, node metadata.NodeID) bool {
 	for p := range m.PartitionsOf(node) {
 		if len(p.ISR) > 1 {

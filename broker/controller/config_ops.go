@@ -51,8 +51,9 @@ func checkOps(ops []configOp) error {
 	return nil
 }
 
-// applyConfigOps returns the overrides that result from applying ops to before, or with
-// replaceAll to no overrides. Both lists are sorted by name.
+// applyConfigOps returns the overrides that result from applying ops, which checkOps must have accepted, to
+// before. With replaceAll it starts from no overrides instead. before and the result are sorted by name.
+// table defines the configs of the resource's type.
 func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, table []*metadata.ConfigDef) ([]metadata.Config, error) {
 	var after []metadata.Config
 	if !replaceAll {
@@ -86,7 +87,8 @@ func applyConfigOps(before []metadata.Config, ops []configOp, replaceAll bool, t
 	return after, nil
 }
 
-// applyListOp returns the value of a list config after an append or subtract.
+// applyListOp returns the value of a list config after an append or subtract. It starts from the override
+// old if found is set, and otherwise from the config's default.
 func applyListOp(old string, found bool, o configOp, table []*metadata.ConfigDef) (string, error) {
 	i := slices.IndexFunc(table, func(d *metadata.ConfigDef) bool { return d.Name == o.name })
 	if i < 0 || table[i].Type != metadata.ListConfig {
@@ -119,15 +121,15 @@ func listValues(list string) []string {
 	return values
 }
 
-// diff calls f, in order of name, for each config that must be set or unset to turn
-// before into after.
+// diff calls f, in order of name, for each config that must be set or unset to turn before into after. Both
+// must be sorted by name.
 func diff(before, after []metadata.Config, f func(c metadata.Config, unset bool)) {
 	for len(before)+len(after) > 0 {
 		switch {
-		case len(after) == 0 || len(before) > 0 && before[0].Name < after[0].Name:
+		case len(after) == 0 || len(before) > 0 && before[0].Name < after[0].Name: // only in before
 			f(metadata.Config{Name: before[0].Name}, true)
 			before = before[1:]
-		case len(before) == 0 || after[0].Name < before[0].Name:
+		case len(before) == 0 || after[0].Name < before[0].Name: // only in after
 			f(after[0], false)
 			after = after[1:]
 		default:

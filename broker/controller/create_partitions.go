@@ -84,6 +84,7 @@ func (d *draft) createPartitions(entry *kmsg.CreatePartitionsRequestTopic, rng *
 	for i, replicas := range placed {
 		records = append(records, d.newPartition(t, t.Partitions+int32(i), replicas))
 	}
+	// mutate charges the partitions to the client's mutation quota, and adds the records.
 	return d.mutate(added, records...)
 }
 
@@ -93,6 +94,7 @@ func (d *draft) placeAdditional(t *metadata.Topic, entry *kmsg.CreatePartitionsR
 	if !ok {
 		return nil, fmt.Errorf("%w: %s has no partitions", metadata.ErrInvalidPartitions, t.Name)
 	}
+	// The topic's replication factor is that of partition 0, after any reassignment in progress.
 	replicas := len(targetReplicas(first))
 	if entry.Assignment == nil {
 		p := newPlacer(d.image, rng)

@@ -150,6 +150,7 @@ func (d *draft) createTopic(w topicSpec, rng *rand.Rand) (created, error) {
 		return created{}, fmt.Errorf("%w: %s has no value", metadata.ErrInvalidConfig, w.nullConfig)
 	}
 	w = d.withInternalDefaults(w)
+	// d.broker is the broker configuration, which supplies the defaults of topic configs.
 	configs, err := metadata.ValidateTopicConfigs(w.configs, d.broker())
 	if err != nil {
 		return created{}, err
@@ -167,6 +168,7 @@ func (d *draft) createTopic(w topicSpec, rng *rand.Rand) (created, error) {
 	for i, replicas := range partitions {
 		records = append(records, d.newPartition(t, int32(i), replicas))
 	}
+	// mutate charges the partitions to the client's mutation quota, and adds the records.
 	if err := d.mutate(len(partitions), records...); err != nil {
 		return created{}, err
 	}
@@ -201,8 +203,8 @@ func (d *draft) newTopicID(rng *rand.Rand) metadata.TopicID {
 				id[i+j] = byte(v >> (8 * j))
 			}
 		}
-		id[6] = id[6]&0x0f | 0x40
-		id[8] = id[8]&0x3f | 0x80
+		id[6] = id[6]&0x0f | 0x40 // the UUID version (RFC 9562)
+		id[8] = id[8]&0x3f | 0x80 // the UUID variant
 		_, taken := d.image.TopicByID(id)
 		if !taken && !d.image.Deleted(id) && id.String()[0] != '-' {
 			return id

@@ -62,13 +62,15 @@ func (c *Controller) DeleteTopics(m metadata.Image, req *kmsg.DeleteTopicsReques
 			continue
 		case occurrences[ref] > 1:
 			err = errTopicRepeated
-		case err != nil:
+		case err != nil: // the topic does not exist
+		// The next two cases handle a topic that is listed both by name and by id.
 		case !ref.hasName && occurrences[topicReference{hasName: true, name: topic.Name}] == 1:
 			continue // the entry with the name reports the repetition
 		case ref.hasName && occurrences[topicReference{id: topic.ID}] > 0:
 			t.TopicID, err = topic.ID, errTopicRepeated
 		default:
 			t.Topic, t.TopicID = &topic.Name, topic.ID
+			// mutate charges the partitions to the client's mutation quota, and adds the record.
 			err = d.mutate(int(topic.Partitions), &metadata.RemoveTopic{ID: topic.ID})
 		}
 		answered[ref] = true

@@ -29,6 +29,7 @@ func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsRes
 	if filter.Validate() != nil {
 		return resp // as in Kafka, a filter with an unknown value matches nothing
 	}
+	// The ACLs are sorted by resource pattern, so those of one pattern are adjacent.
 	var last metadata.ResourcePattern
 	for a := range v.Image.ACLs().All() {
 		if !filter.Matches(a) {

@@ -61,11 +61,13 @@ func checkEndpointType(req *kmsg.DescribeClusterRequest, served int8) error {
 // ones too (KIP-1073).
 func (v *View) describeBrokers(includeFenced bool) (list []kmsg.DescribeClusterResponseBroker) {
 	for b := range v.Image.Brokers() {
+		// hasListener reports whether the broker is reachable on the listener that the client used.
 		if b.Fenced && !includeFenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
 			continue
 		}
 		entry := kmsg.DescribeClusterResponseBroker{NodeID: int32(b.Node), Rack: rack(b), IsFenced: b.Fenced}
 		entry.Host, entry.Port = v.address(b)
+		// A cordoned broker accepts no new replicas. pawl reports that in a tagged field of its own.
 		if v.Image.Cordoned(b.Node) {
 			wire.SetTag(&entry.UnknownTags, wire.TagCordoned, 1)
 		}
@@ -79,6 +81,7 @@ func (v *View) describeBrokers(includeFenced bool) (list []kmsg.DescribeClusterR
 func (v *View) describeControllers() (active int32, list []kmsg.DescribeClusterResponseBroker) {
 	active = int32(metadata.NoNode)
 	for b := range v.Image.Brokers() {
+		// Skip a node without a peer address, and a broker-only node unless it is the active controller.
 		if b.PeerHost == "" || v.Image.Role(b.Node) == metadata.BrokerRole && b.Node != v.Controller {
 			continue
 		}

@@ -55,6 +55,8 @@ func (v *View) DescribeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeC
 	return resp
 }
 
+// configs returns the effective configs of one resource. v.Config is the node's static configuration, and
+// On overlays the dynamic settings of a node, or for EveryBroker only the cluster-wide ones.
 func (v *View) configs(kind kmsg.ConfigResourceType, name string) ([]metadata.ConfigValue, error) {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
@@ -95,6 +97,7 @@ func (v *View) checkSelf(name string) error {
 	return nil
 }
 
+// describe converts a config value to its response entry.
 func describe(v *metadata.ConfigValue, req *kmsg.DescribeConfigsRequest) kmsg.DescribeConfigsResponseResourceConfig {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name = v.Def.Name

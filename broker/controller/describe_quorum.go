@@ -103,6 +103,8 @@ func (v *View) describeQuorum() kmsg.DescribeQuorumResponseTopicPartition {
 		m := &v.Quorum.Members[i]
 		s := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 		s.ReplicaID, s.ReplicaDirectoryID = int32(m.Node), m.Directory()
+		// Match is inclusive, and Kafka's end offset exclusive. It is unknown (-1) if the member has not
+		// responded yet, and for all other members if this node is not the leader.
 		if s.LogEndOffset = int64(m.Match) + 1; m.Match == 0 || !v.Quorum.Leading && m.Node != v.Self {
 			s.LogEndOffset = -1
 		}
@@ -125,6 +127,8 @@ func (v *View) quorumNodes() []kmsg.DescribeQuorumResponseNode {
 	var list []kmsg.DescribeQuorumResponseNode
 	for i := range v.Quorum.Members {
 		b, ok := v.Image.Broker(v.Quorum.Members[i].Node)
+		// A node with a replaced disk may be a member twice. Members are sorted, so a duplicate follows
+		// directly.
 		if !ok || b.PeerHost == "" || len(list) > 0 && list[len(list)-1].NodeID == int32(b.Node) {
 			continue
 		}

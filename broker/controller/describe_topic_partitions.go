@@ -38,6 +38,8 @@ func (v *View) DescribeTopicPartitions(req *kmsg.DescribeTopicPartitionsRequest)
 		}
 		return resp
 	}
+	// remaining is how many more partitions fit on the page. from is the first partition to describe in the
+	// current topic, which is 0 except in the cursor's topic.
 	remaining := max(1, min(int32(v.Config.Int("max.request.partition.size.limit")), req.ResponsePartitionLimit))
 	for _, name := range names {
 		if remaining == 0 {

@@ -51,6 +51,7 @@ func (c *Controller) ElectLeaders(m metadata.Image, req *kmsg.ElectLeadersReques
 	b := c.batch(m)
 	elect := b.electPreferred
 	switch {
+	// A preferred election. An empty topic list elects nothing, so its election type is not checked.
 	case req.Version == 0 || req.ElectionType == preferredElection || req.Topics != nil && len(req.Topics) == 0:
 	case req.ElectionType == uncleanElection:
 		elect = b.electUncleanly
@@ -84,6 +85,7 @@ func (b *batch) electAll(elect func(*metadata.Topic, *metadata.Partition) error)
 	return topics
 }
 
+// electSome runs elect once for each requested partition. A repeated partition gets its first result again.
 func (b *batch) electSome(requested []kmsg.ElectLeadersRequestTopic, elect func(*metadata.Topic, *metadata.Partition) error) []kmsg.ElectLeadersResponseTopic {
 	results := map[partitionName]error{}
 	topics := make([]kmsg.ElectLeadersResponseTopic, 0, len(requested))
@@ -128,6 +130,7 @@ func (b *batch) electPreferred(_ *metadata.Topic, p *metadata.Partition) error {
 	if first == b.image.Demoted() {
 		return fmt.Errorf("%w: broker %d is degrading; see pawl cluster alerts and pawl.demotion.enable", metadata.ErrPreferredLeaderNotAvailable, first)
 	}
+	// change runs the election and returns the partition's next state, or nil if it stays the same.
 	q := b.change(p, *p, preferred)
 	if q == nil || q.Leader != first {
 		return fmt.Errorf("%w: replica %d is not in sync, or its broker is fenced or shutting down", metadata.ErrPreferredLeaderNotAvailable, first)
@@ -164,6 +167,7 @@ func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error 
 		return fmt.Errorf("%w: broker %d is fenced or shutting down", metadata.ErrEligibleLeadersNotAvailable, node)
 	}
 	q := *p
+	// UncleanEpoch marks the new leader epoch as unclean, which lets followers truncate committed records.
 	q.LeaderEpoch, q.UncleanEpoch, q.Epoch = p.LeaderEpoch+1, p.LeaderEpoch+1, p.Epoch+1
 	if node != p.Leader {
 		q.Leader, q.ISR, q.Recovering = node, []metadata.NodeID{node}, true
@@ -171,6 +175,7 @@ func (b *batch) electReplica(p *metadata.Partition, node metadata.NodeID) error 
 	}
 	if b.image.Offline(node, p) {
 		assert.Reached("controller: unclean election gives up an offline directory's log")
+		// A ReplicaDir record without a Dir assigns the replica to the node's first directory.
 		return b.add(&metadata.ReplicaDir{Node: node, Topic: p.Topic, Index: p.Index}, &q)
 	}
 	return b.add(&q)

@@ -40,22 +40,27 @@ func init() { handle((*Controller).Heartbeat) }
 func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) Result {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.Version = req.Version
+	// The sequence collects the records of the decision.
 	s := c.sequence(m)
 	b, err := registered(m, req.BrokerID, req.BrokerEpoch)
 	if err != nil {
 		resp.ErrorCode = wire.Code(err)
 		return s.result(resp)
 	}
-	resp.IsCaughtUp = req.CurrentMetadataOffset >= int64(b.ChangedAt())
+	resp.IsCaughtUp = req.CurrentMetadataOffset >= int64(b.ChangedAt()) // it has replayed its own latest change
 	resp.IsFenced = b.Fenced
+	// pawl's brokers report lost logs and the state of their data directories in tagged fields.
 	damaged, ok := damagedLogs(&req.UnknownTags)
 	dirs, dirsOK := dirReport(m, &req.UnknownTags)
+	// One heartbeat causes at most one of these transitions. The broker repeats its reports and requests in
+	// the next heartbeat, so the others are only delayed. applyDirReport and controlledShutdown add records
+	// as they are evaluated.
 	switch {
 	case !ok || !dirsOK:
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
-	case len(damaged) > 0: // the next heartbeat repeats the broker's other requests
+	case len(damaged) > 0:
 		s.removeLostReplicas(b.Node, damaged)
-	case s.applyDirReport(b.Node, dirs): // the state of the data directories has changed
+	case s.applyDirReport(b.Node, dirs): // it has recorded a change of the data directories
 	case reportsDiskFull(m, req) != b.DiskFull && !req.WantShutdown && !req.WantFence:
 		s.setDiskFull(b, !b.DiskFull)
 	case b.Fenced && req.WantShutdown:
@@ -63,9 +68,10 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	case b.Fenced && resp.IsCaughtUp && !req.WantFence:
 		s.unfence(b)
 		resp.IsFenced = false
-	case b.Fenced:
+	case b.Fenced: // stays fenced
 	case req.WantShutdown && m.BrokerCount() == 1:
 		resp.ShouldShutdown = true
+	// The controlled shutdown is still in progress. Once it is complete, the next case fences the broker.
 	case req.WantShutdown && !req.WantFence && s.controlledShutdown(b, resp.IsCaughtUp):
 	case req.WantFence || req.WantShutdown:
 		s.fence(b.Node)
@@ -100,8 +106,8 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 	for _, l := range logs {
 		p, ok := s.image.Partition(l.Topic, l.Index)
 		self := []metadata.NodeID{n}
-		// Also keep the only replica with all committed records, unless an unclean election can replace
-		// it.
+		// Skip an unknown, repeated or stale report. Also keep the broker if no other replica is in the ISR
+		// or ELR, unless an unclean election can replace it.
 		if !ok || seen[l] || l.Epoch != p.Epoch || len(without(p.ISR, self))+len(without(p.ELR, self)) == 0 && !s.mayReplaceUncleanLeader(p, n) {
 			continue
 		}
@@ -109,6 +115,8 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 		seen[l] = true
 		to := *p
 		to.ISR, to.ELR = without(p.ISR, self), without(p.ELR, self)
+		// Elect another leader if n led. Naming n as incomplete, with a lost log, keeps it from joining the
+		// ELR as a replica that leaves the ISR otherwise would.
 		s.addChange(p, to, online, incompleteReplica{n, true})
 	}
 }
@@ -125,12 +133,15 @@ func (s *sequence) mayReplaceUncleanLeader(p *metadata.Partition, n metadata.Nod
 // whether the broker must keep waiting.
 func (s *sequence) controlledShutdown(b *metadata.Broker, caughtUp bool) (waits bool) {
 	change := &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch, InShutdown: true}
+	// Let the elections see the broker as shutting down, so that they choose other leaders.
 	s.preview(change)
 	for p := range s.image.PartitionsOf(b.Node) {
 		if p.Leader == b.Node {
 			s.addChange(p, *p, online)
 		}
 	}
+	// An earlier heartbeat has marked the broker, and no more leaderships can move. It only has to replay
+	// the changes.
 	if b.InShutdown && len(s.records) == 0 {
 		return !caughtUp
 	}

@@ -29,7 +29,9 @@ func setByNode(c metadata.Config) bool {
 	return c.Name == metadata.RoleConfig || c.Name == listeners.Config || c.Name == metadata.StaleAddressConfig
 }
 
-// checkConnectionLimits rejects config records after which the connection limits would admit no client.
+// checkConnectionLimits rejects config records after which the connection limits would admit no client. If
+// the limits are invalid even before the records, it accepts them. On returns a node's effective
+// configuration in an image.
 func checkConnectionLimits(d *draft, node metadata.NodeID, records []metadata.Record) error {
 	if len(records) == 0 || d.cfg.Broker.On(d.image, node).CheckConnectionLimits() != nil {
 		return nil // a value that an older release stored does not block other changes
@@ -43,6 +45,7 @@ func checkConnectionLimits(d *draft, node metadata.NodeID, records []metadata.Re
 
 // address returns a broker's address on the caller's listener.
 func (v *View) address(b *metadata.Broker) (host string, port int32) {
+	// This broker advertises no address of its own, so use the one at which the client reached it.
 	if b.Node == v.Self && v.Host != "" {
 		return v.Host, v.Port
 	}

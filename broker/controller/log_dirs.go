@@ -25,6 +25,13 @@ import (
 //
 // Source: KIP-858.
 
+// A report is a tagged field of a broker's registration or heartbeat. It has the states of the broker's
+// data directories, the assignments of replicas to directories that the broker asks for, and the version of
+// the LogDirs record that it is based on.
+//
+// A sequence collects the records of one decision. Its preview method applies records to its image without
+// adding them, so that the elections in addChange see their effect.
+
 // dirReport returns the report in a request, or nil if there is none or the feature level does not
 // allow one. It returns false if the tag is malformed.
 func dirReport(m metadata.Image, tags *kmsg.Tags) (*dirreport.Report, bool) {
@@ -55,11 +62,11 @@ func dirsVersion(dirs *metadata.LogDirs) int64 {
 	return dirs.Version
 }
 
-// applyDirReport adds the records for a heartbeat's report, and reports whether there are any.
+// applyDirReport adds the records for a heartbeat's report, and reports whether there are any. It ignores a
+// report that is based on another version or has an invalid assignment. The sequence must be empty.
 //
 // Assignments come first, so that a replica which has moved out of a directory is unaffected by its
-// failure. The new states come last: if only the first batches are committed, the broker repeats
-// them.
+// failure. The new states come last: if only the first batches are committed, the broker repeats them.
 func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) bool {
 	old := s.image.LogDirs(node)
 	if r == nil || r.Version != dirsVersion(old) || !s.validAssignments(node, r) {
@@ -76,6 +83,8 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 		}
 		s.records = append(s.records, first)
 	}
+	// assigned has the record of each requested assignment, and affected the partitions that may have to
+	// change.
 	assigned := map[*metadata.Partition]*metadata.ReplicaDir{}
 	var affected []*metadata.Partition
 	s.preview(s.records...)
@@ -92,9 +101,10 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 		affected = slices.Collect(s.image.PartitionsOf(node))
 	}
 	s.preview(append(previews, last...)...)
-	// Change the partitions whose replica on this node starts empty or is offline, or whose leader is
-	// full.
+	// Add the change of each partition, followed by its assignment.
 	for _, p := range affected {
+		// An offline replica that gets another directory starts empty, so its log counts as lost. Otherwise
+		// a change is needed only if the replica is now offline, or if the leader has no space.
 		if to := *p; assigned[p] != nil && before.Offline(node, p) {
 			assert.Reached("controller: offline replica starts empty in another directory")
 			to.ELR = without(p.ELR, []metadata.NodeID{node})
@@ -110,7 +120,10 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 	return len(s.records) > 0
 }
 
-// validAssignments reports whether every assignment of a report can be applied.
+// validAssignments reports whether every assignment of a report can be applied. Each must name, only once
+// and with the current leader epoch, a partition that has a replica on the node. Its directory must be in
+// the report, or be zero for the first directory. An offline replica may be assigned only if another
+// replica has all committed records (MayRefill).
 func (s *sequence) validAssignments(node metadata.NodeID, r *dirreport.Report) bool {
 	seen := map[*metadata.Partition]bool{}
 	for _, a := range r.Assignments {

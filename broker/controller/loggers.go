@@ -11,6 +11,8 @@ import (
 // rootLogger is the name of a node's only logger (KIP-412).
 const rootLogger = "root"
 
+// describeLoggers returns the level of the root logger. node is the resource name, which must be this
+// node's id.
 func (v *View) describeLoggers(node string) ([]metadata.ConfigValue, error) {
 	if err := v.checkSelf(node); err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 	resp.Version = req.Version
 	resp.ClusterID = &v.ClusterID
 	resp.ControllerID = v.controller()
-	resp.AuthorizedOperations = notAsked
+	resp.AuthorizedOperations = notAsked // the protocol's value for "not requested"
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = clusterOperations
 	}
@@ -84,6 +84,8 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 			resp.Topics = append(resp.Topics, v.metadataTopic(t, operations, req.Version))
 			continue
 		}
+		// The topic is missing. Report why its creation failed if it has been tried, and otherwise ask the
+		// caller to create it.
 		if reason := autoCreateError(rejected, key.name); reason != nil && key.byName {
 			err = reason
 		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil {
@@ -142,6 +144,8 @@ func autoCreateError(rejected []Refusal, name string) error {
 	return nil
 }
 
+// metadataTopic returns the response entry of an existing topic. operations is the bit set of authorized
+// operations to report.
 func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
 	mt.Topic, mt.TopicID = &t.Name, t.ID
@@ -159,6 +163,8 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, version int16)
 			mp.Replicas, mp.ISR = nodes(without(p.Replicas, offline)), nodes(without(p.ISR, offline))
 			mp.ErrorCode = wire.Code(metadata.ErrReplicaNotAvailable)
 		}
+		// v.leader returns -1 also for a leader that the response does not list. If that leader is alive,
+		// the client's listener has no usable address for it.
 		if mp.Leader < 0 {
 			mp.ErrorCode = wire.Code(metadata.ErrLeaderNotAvailable)
 			if version >= 6 && v.alive(p.Leader) {

@@ -7,6 +7,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file computes partition state changes and leader elections. The ELR is the set of eligible leader
+// replicas (KIP-966): replicas outside the ISR that still have all committed records. "The minimum" is
+// min.insync.replicas. A leader serves reads under a lease, so an unfenced broker may go on serving a
+// partition for a while after it has lost the leadership.
+
 // election is the type of a leader election.
 type election uint8
 
@@ -62,9 +67,13 @@ func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 //
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
 func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) *metadata.Partition {
-	// leaving is the current leader if a reassignment removes it, so that another must be elected.
+	// Step 1: settle the replicas and the ISR. leaving is set to the current leader if a reassignment
+	// removes it while it may still serve reads. It then stays a replica for now, and another leader is
+	// elected.
 	leaving := metadata.NoNode
 	to.ISR = d.withoutOffline(p, to.ISR)
+	// If all target replicas are in sync, the reassignment completes now, provided that it removes no
+	// unfenced ISR member.
 	if done, ok := completeReassignment(to); ok {
 		switch {
 		case !slices.ContainsFunc(without(to.ISR, done.ISR), d.unfenced):
@@ -73,31 +82,36 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 			leaving = p.Leader
 		}
 	}
+	// The leader is in both Adding and Removing: a reassignment that was adding it has been cancelled or
+	// replaced.
 	if d.leaderMayServe(p) && slices.Contains(intersect(to.Adding, to.Removing), p.Leader) {
 		leaving = p.Leader
 	}
+	// The request drops the leader from the replicas outright. Turn that into a gradual removal.
 	if d.leaderMayServe(p) && !slices.Contains(to.Replicas, p.Leader) {
 		leaving = p.Leader
 		to = retainRemoved(p, to)
 		to.ISR = d.withoutOffline(p, to.ISR)
 	}
 	to.ISR = intersect(to.Replicas, to.ISR)
+	// Step 2: elect a leader, and adjust the ISR and ELR to the result.
 	to.ELR = candidateELR(p, &to, nodesOf(incomplete, false))
 	leader, wasUnclean := d.elect(p, &to, mode, leaving)
 	switch {
 	case leader == metadata.NoNode:
 	case wasUnclean:
 		to.ISR, to.ELR, to.Recovering = []metadata.NodeID{leader}, nil, true
-	case !slices.Contains(to.ISR, leader):
+	case !slices.Contains(to.ISR, leader): // elected from the ELR
 		assert.That(len(to.ISR) == 0, "controller: election bypassed the ISR")
 		to.ISR, to.ELR = []metadata.NodeID{leader}, without(to.ELR, []metadata.NodeID{leader})
 	}
 	if len(to.ISR) >= d.image.EffectiveMinISR(&to) {
 		to.ELR = nil
 	}
-	to.Restarted = intersect(to.ELR, to.Restarted)
+	to.Restarted = intersect(to.ELR, to.Restarted) // only ELR members are marked as restarted
+	// Step 3: LastKnownELR names the best candidates for an unclean election while there is no leader. It
+	// starts as the last leader, and never includes a replica whose log is lost.
 	switch {
-	// LastKnownELR names the best candidates for an unclean election while there is no leader.
 	case leader != metadata.NoNode:
 		to.LastKnownELR = nil
 	case p.Leader != metadata.NoNode:
@@ -110,6 +124,7 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 			to.LastKnownELR = without(intersect(to.Replicas, p.ELR), nodesOf(incomplete, true))
 		}
 	}
+	// Step 4: bump the epochs, if anything has changed.
 	to.Leader, to.LeaderEpoch, to.Epoch = leader, p.LeaderEpoch, p.Epoch
 	if sameState(p, &to) {
 		return nil
@@ -129,12 +144,17 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 // disk leads only if no replica that is staying can. A demoted (degrading) broker is the last choice
 // among those with space, but keeps what it leads: package demotion paces those moves.
 func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
+	// Three tests of increasing strictness. An electable replica is on an active broker, is not offline,
+	// and has all committed records: it is in the ISR or, if that is empty, in the ELR and needs no
+	// comparison of logs.
 	electable := func(n metadata.NodeID) bool {
 		return n != leaving && mayLead(d.image, p, n) &&
 			(slices.Contains(to.ISR, n) || len(to.ISR) == 0 && slices.Contains(to.ELR, n) && !d.awaitsLogComparison(to, n))
 	}
 	hasSpace := func(n metadata.NodeID) bool { return electable(n) && !replicaFull(d.image, p, n) }
 	healthy := func(n metadata.NodeID) bool { return hasSpace(n) && n != d.image.Demoted() }
+	// Take the first match, from the best choice to the worst. The target replicas are those that remain
+	// after a reassignment.
 	if mode == preferred && healthy(to.Replicas[0]) {
 		return to.Replicas[0], false
 	}
@@ -178,6 +198,7 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
 	cfg := t.Config(d.broker())
+	// all is set if any replica may be elected. An ELR member that is also the last leader comes first.
 	all := mode == unclean || mode == online && cfg.UncleanLeaderAllowed
 	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), to.ELR) {
 		if all && mayLead(d.image, p, n) { // it awaits a log comparison and is probably complete
@@ -206,8 +227,8 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata
 	return metadata.NoNode, false
 }
 
-// candidateELR returns the ELR that to has before the election, assuming that its ISR is
-// below the minimum.
+// candidateELR returns the ELR that to has before the election, assuming that its ISR is below the minimum:
+// the requested ELR plus the replicas that leave the ISR, without the excluded ones.
 func candidateELR(p, to *metadata.Partition, excluded []metadata.NodeID) []metadata.NodeID {
 	elr := intersect(to.Replicas, slices.Concat(p.ISR, to.ELR))
 	return without(without(elr, to.ISR), excluded)

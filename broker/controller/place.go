@@ -75,6 +75,8 @@ type brokerLoad struct {
 	secondByLeader  map[int]int // likewise, those whose second replica it has
 }
 
+// newPlacer returns a placer for a topic without partitions. A cordoned broker is one that the operator has
+// closed to new replicas.
 func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 	byRack := racks(m, rng)
 	p := &placer{racks: len(byRack), replicasByRack: make([]int, len(byRack))}
@@ -85,6 +87,7 @@ func newPlacer(m metadata.Image, rng *rand.Rand) *placer {
 			p.cordoned = append(p.cordoned, b.Node)
 		}
 	}
+	// Interleave the racks: take the first broker of each rack, then the second of each, and so on.
 	for i, more := 0, true; more; i++ {
 		more = false
 		for r, brokers := range byRack {
@@ -126,7 +129,7 @@ func (p *placer) addExisting(replicas []metadata.NodeID) {
 	for i, n := range replicas {
 		s := p.indexOf(n)
 		switch {
-		case s < 0:
+		case s < 0: // its broker accepts no new replicas
 		case i == 0:
 			p.brokers[s].leaderCount++
 			p.brokers[s].replicaCount++
@@ -221,13 +224,14 @@ func (p *placer) next(replicas int) []metadata.NodeID {
 	return placed
 }
 
+// take counts a replica of the current partition for the broker at index s and for its rack.
 func (p *placer) take(s int) {
 	p.brokers[s].replicaCount++
 	p.replicasByRack[p.brokers[s].rack]++
 }
 
-// leader returns the index of the broker that leads the next partition. place has checked
-// that there is a candidate.
+// leader returns the index of the broker that leads the next partition: the first of the usable brokers
+// with the fewest leaderships. place has checked that there is a candidate.
 func (p *placer) leader() int {
 	best := -1
 	for i := range p.brokers {
@@ -242,6 +246,7 @@ func (p *placer) leader() int {
 // the indexes of its replicas so far, the leader first.
 func (p *placer) follower(chosen []int) int {
 	n, best := len(p.brokers), -1
+	// Start after the leader and wrap around, so that ties go to different brokers for different leaders.
 	for turn := 1; turn < n; turn++ {
 		i := (chosen[0] + turn) % n
 		if !p.brokers[i].excluded && !slices.Contains(chosen, i) && (best < 0 || p.better(i, best, chosen[0])) {
@@ -271,6 +276,7 @@ func boolToInt(b bool) int {
 	return 0
 }
 
+// manualAssignment validates the assignments of a new topic, and returns the replicas by partition index.
 func (d *draft) manualAssignment(w topicSpec) ([][]metadata.NodeID, error) {
 	switch {
 	case w.replicas != -1:
@@ -341,6 +347,7 @@ func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata
 		}
 	}
 	p := &metadata.Partition{Topic: t.ID, Index: index, Replicas: replicas, ISR: isr, Leader: isr[0]}
+	// Prefer the first ISR member that has disk space.
 	if i := slices.IndexFunc(isr, func(n metadata.NodeID) bool { return !diskFull(d.image, n) }); i > 0 {
 		p.Leader = isr[i]
 	}
