@@ -19,6 +19,7 @@ func isLogger(r kmsg.IncrementalAlterConfigsRequestResource) bool {
 // and forwards the other resources to the controller. As in Kafka, a log level is not stored in the
 // metadata, so changing it needs no controller.
 func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
+	// rest is the request without its logger resources, for the controller.
 	rest, occurrences := *req, map[string]int{}
 	rest.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)
 	for _, resource := range req.Resources {
@@ -29,6 +30,7 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	var forwarded []int // indexes in resp.Resources
 	for i, resource := range req.Resources {
+		// A forwarded resource gets a placeholder in resp, which the controller's result replaces.
 		var err error
 		switch {
 		case !isLogger(resource):
@@ -56,6 +58,7 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 	})
 }
 
+// alterLogger validates one logger resource and, unless validateOnly is set, changes the node's log level.
 func (n *Node) alterLogger(r *Request, resource *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
 	level, err := n.view(r).AlteredLogLevel(resource)
 	if err != nil || validateOnly || level == n.logLevel {

@@ -23,6 +23,9 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 		index int32
 	}
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
+	// The request is grouped by directory and the response by topic; topicAt maps a topic to its index in
+	// resp.Topics. The directories are visited in reverse, so that a partition's last occurrence is seen
+	// first.
 	topicAt, seen := map[string]int{}, map[partition]bool{}
 	for _, dir := range slices.Backward(req.Dirs) {
 		for _, t := range dir.Topics {
@@ -45,6 +48,8 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 	n.reply(r.Caller, resp)
 }
 
+// moveReplica validates the move of a local replica to the directory at path, and queues it in the
+// partition table.
 func (n *Node) moveReplica(path, topic string, index int32) error {
 	to := slices.IndexFunc(n.dirs.All, func(d *logdir.Dir) bool { return d.Path == path && !d.MetadataOnly })
 	if to < 0 {

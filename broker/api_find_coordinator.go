@@ -18,10 +18,13 @@ func handleFindCoordinator(n *Node, r *Request, req *kmsg.FindCoordinatorRequest
 		n.reply(r.Caller, resp)
 		return
 	}
+	// Whatever the outcome of the creation, respond from the metadata as it is then. If the topic is still
+	// missing, the client gets COORDINATOR_NOT_AVAILABLE and retries.
 	respond := func([]controller.Refusal) {
 		resp, _ := n.view(r).FindCoordinator(req)
 		n.reply(r.Caller, resp)
 	}
+	// The first topic is the coordinator's own. A transaction coordinator needs __consumer_offsets too.
 	if topics := view.CoordinatorTopics(req.CoordinatorType); topics[0] == metadata.ConsumerOffsets {
 		n.topicCreator.createOffsetsTopic(view, respond)
 	} else {

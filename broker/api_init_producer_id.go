@@ -19,6 +19,7 @@ func handleInitProducerID(n *Node, r *Request, req *kmsg.InitProducerIDRequest) 
 		n.reply(r.Caller, wire.ErrorResponse(req, metadata.ErrInvalidRequest))
 		return
 	}
+	// Discard the block if the local logs show that its next id may already be in use.
 	n.producerIDs.dropUsedBlock()
 	if req.TransactionalID == nil {
 		if resp, ok := n.producerIDs.block.InitProducerID(req); ok {

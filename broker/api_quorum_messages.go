@@ -28,5 +28,6 @@ func handleQuorumMessages(n *Node, r *Request, req *wire.QuorumMessages) {
 	}
 }
 
-// isRaftMessage tells Raft's own messages from the other messages that the quorum exchanges.
+// isRaftMessage tells Raft's own messages from the other messages that the quorum exchanges. SortOf returns
+// Raft's message type for the former, and a negative number for the latter.
 func isRaftMessage(message []byte) bool { return quorum.SortOf(message) > 0 }

@@ -24,10 +24,13 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	cs := &n.cluster.coordinators
 	groups := cs.byRoute(api.GroupCoordinator)
 	fail := func(err error) { n.reply(r.Caller, failedTxnOffsetCommit(req, err, n.Image())) }
-	if req.Group == "" || !commitsAnything(req, n.Image()) { // it must not begin a transaction
+	// A request that can commit nothing fails here, so that it does not begin a transaction. The error
+	// below is reported only for existing partitions; the others get their own.
+	if req.Group == "" || !commitsAnything(req, n.Image()) {
 		fail(wire.ErrInvalidGroupID)
 		return
 	}
+	// A shard is the coordinator's loaded state of one partition of __consumer_offsets.
 	shard, err := groups.Locate(req.Group)
 	if err != nil {
 		fail(err)
@@ -35,6 +38,8 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	}
 	p := transaction.Partition{Topic: groups.Topic(), Index: shard.Log.Partition}
 	owner := transaction.Producer{ID: record.ProducerID(req.ProducerID), Epoch: record.ProducerEpoch(req.ProducerEpoch)}
+	// before and now are the producer's state in that partition at the start and the end of the
+	// verification. verified is called with the verification's result.
 	before := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
 	verified := func(err error) {
 		now := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
@@ -53,6 +58,7 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	switch {
 	case owner.ID < 0:
 		fail(wire.ErrProducerIDMapping)
+	// The epoch is stale or negative. before.Epoch is -1 for a producer that the partition does not know.
 	case owner.Epoch < max(before.Epoch, 0):
 		fail(producer.ErrFenced)
 	// A transaction that is already open in the partition needs no verification.

@@ -16,6 +16,7 @@ func init() { handle(handleAPIVersions) }
 // handleAPIVersions reports the listener's APIs, the supported feature levels and, once
 // the node has caught up with the metadata log, the finalized ones (KIP-584).
 func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
+	// From version 5 the client may name the cluster and the node that it expects to have reached.
 	if req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != n.cfg.ClusterID || req.NodeID != int32(n.cfg.ID)) {
 		n.reply(r.Caller, wire.ErrorResponse(req, wire.ErrRebootstrapRequired)) // KIP-1242
 		return
@@ -33,7 +34,7 @@ func handleAPIVersions(n *Node, r *Request, req *kmsg.ApiVersionsRequest) {
 		resp.ApiKeys = slices.DeleteFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return !api.OnControllerListener(kmsg.Key(k.ApiKey)) })
 	}
 	resp.SupportedFeatures = controller.SupportedFeatures(n.cfg.maxLevel())
-	if n.cluster.member.Joined() {
+	if n.cluster.member.Joined() { // caught up with the metadata log
 		resp.FinalizedFeaturesEpoch = int64(level) // it only grows, and determines every feature
 		resp.FinalizedFeatures = controller.FinalizedFeatures(level)
 	}

@@ -18,12 +18,14 @@ import (
 func (n *Node) joined() {
 	c := &n.cluster
 	n.updateBrokers()
-	c.fetcher.Register(c.member.Epoch())
+	c.fetcher.Register(c.member.Epoch()) // the broker epoch, for replica Fetch requests
 	if !c.partitionsOpen {
 		c.partitionsOpen = true
 		n.applyBrokerConfig()
 		n.table.SetImage(c.image())
 		n.observeLevel()
+		// After a salvage, a log may be missing altogether. Mark it as damaged if it was the partition's
+		// only copy, so that it is not opened as an empty log.
 		n.dirs.MarkMissingLogs(c.image())
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
@@ -31,12 +33,13 @@ func (n *Node) joined() {
 		// Strays are the logs of deleted topics, and of replicas that have left this node.
 		n.dirs.DropStrays(c.image())
 		n.dirs.ImageChanged()
+		// A cluster in which no broker has ever restarted is new, not upgraded, and needs no such advice.
 		if len(n.dirs.All) > 1 && c.image().FeatureLevel() < metadata.LevelLogDirs && !c.image().NeverRestarted() {
 			n.log(slog.LevelWarn, "the directories after the first get no replicas until the feature level is raised; run pawl cluster upgrade",
 				slog.Int("needed", int(metadata.LevelLogDirs)))
 		}
 		c.coordinators.setImage(c.image(), metadata.Delta{})
-		n.monitorApplied(nil)
+		n.monitorApplied(nil) // gives the health monitor its first image
 		n.authorization.imageChanged(metadata.Delta{})
 	}
 	if n.phase != joining {
@@ -44,6 +47,7 @@ func (n *Node) joined() {
 	}
 	n.phase = serving
 	n.log(slog.LevelInfo, "serving", slog.Int("node", int(n.cfg.ID)), slog.String("cluster", n.cfg.ClusterID))
+	// Handle the client requests that arrived during startup.
 	deferred := n.deferred
 	n.deferred = nil
 	for _, r := range deferred {
@@ -65,14 +69,16 @@ func (n *Node) applyDelta(d metadata.Delta) {
 		n.applyBrokerConfig()
 	}
 	n.table.SetImage(c.image())
-	n.table.CompleteMove(&n.out)
+	n.table.CompleteMove(&n.out) // ends a move between directories if the image now records it
 	n.dirs.ImageChanged()
 	n.observeLevel()
 	if len(d.Brokers)+len(d.LogDirs) > 0 {
 		n.updateBrokers()
 	}
 	for _, t := range d.Deleted {
-		n.table.Deleted(t.Name)
+		n.table.Deleted(t.Name) // producers may continue their sequences if the name is reused
+		// Drop closes the replica, deletes its log (the argument true) and fails its pending requests with
+		// the error. Forget deletes any log of it that was never opened.
 		for i := range t.Partitions {
 			n.table.Drop(storage.LogID{Topic: t.ID, Partition: i}, true, metadata.ErrUnknownTopic, at, &n.out)
 			n.dirs.Forget(storage.LogID{Topic: t.ID, Partition: i})
@@ -89,9 +95,13 @@ func (n *Node) applyDelta(d metadata.Delta) {
 			n.assign(p)
 		}
 	}
+	// A higher feature level (0 means unchanged) or a change of this node's directories may give a
+	// directory to replicas that wait for one.
 	if d.FeatureLevel != 0 || slices.Contains(d.LogDirs, n.cfg.ID) {
 		n.assignWaiting()
 	}
+	// Reconfigure the topics whose configs changed. Broker configs supply the defaults, so a change of
+	// those affects all topics.
 	configured := slices.Values(d.Configured)
 	if len(d.BrokerConfigs) > 0 {
 		configured = c.image().Topics()
@@ -106,6 +116,8 @@ func (n *Node) applyDelta(d metadata.Delta) {
 // applyBrokerConfig applies the image's dynamic configuration of this broker (KIP-226).
 func (n *Node) applyBrokerConfig() {
 	c := &n.cluster
+	// On overlays the dynamic settings on the static ones. The topic that partitionTopic has cached was
+	// resolved against the old defaults, so it is discarded.
 	c.broker, c.cachedFor = n.cfg.Broker.On(c.image(), n.cfg.ID), nil
 	n.table.SetBrokerConfig(c.broker, n.moment())
 }
@@ -142,7 +154,7 @@ func (n *Node) assign(p *metadata.Partition) {
 	var recovered *storage.RecoveredLog
 	if !n.table.IsOpen(id) {
 		d, rec := n.dirs.Open(image, id)
-		if d == nil {
+		if d == nil { // no directory yet; assignWaiting tries again
 			return
 		}
 		dir, recovered = d.Index, rec

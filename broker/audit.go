@@ -30,6 +30,7 @@ type auditedRequest struct {
 // begin remembers a client's administrative request until finish sees its response. If a handler
 // dispatches the request again, the first entry is kept.
 func (a *auditor) begin(r *Request) {
+	// A forwarded request is audited by the broker that forwarded it.
 	if r.Forwarded || !audit.Administrative(r.Body) {
 		return
 	}
@@ -45,6 +46,7 @@ func (a *auditor) finish(r *wire.Reply) {
 	}
 	req, ok := a.pending[r.Caller]
 	delete(a.pending, r.Caller)
+	// A reply that only closes the connection has no body, and so no results to log.
 	if resp, responded := r.Response.Body.(kmsg.Response); ok && responded {
 		audit.Changes(req.body, resp, func(c audit.Change) { a.changed(req, c) })
 	}

@@ -20,8 +20,8 @@ import (
 type authorization struct {
 	node    *Node
 	enabled bool
-	cache   authorizer.Cache
-	checker *apiauth.Checker
+	cache   authorizer.Cache // the permissions of each client under the current ACLs
+	checker *apiauth.Checker // knows which permissions each API needs
 	// edits has, for each request without a response yet, the functions that finish applies to the
 	// response. They add the errors of denied entries and remove what the client may not see.
 	edits map[Caller][]func(kmsg.Response)
@@ -42,6 +42,7 @@ func (z *authorization) init(n *Node) {
 // requests, which include the creation of an internal topic. A node that auto-creates any other topic
 // attaches the identity of the client that asked for it.
 func clientOf(r *Request) (wire.RequestContext, bool) {
+	// The request comes from a client, directly or forwarded by a broker.
 	if r.Peer == wire.NoPeer || r.Forwarded {
 		return r.Context(), true
 	}
@@ -60,10 +61,16 @@ func (z *authorization) admit(a *api.API, r *Request) bool {
 		return true // mayFetch authorizes each read
 	}
 	client, ok := clientOf(r)
+	// atController is set if a node, possibly this one, has sent the request here for the controller to
+	// handle.
 	switch atController := r.Peer != wire.NoPeer && a.RouteOf(r.Body) == api.Controller; {
-	case !ok, atController && !n.cluster.office.Log().Leading(): // the latter gets NOT_CONTROLLER
+	// A node's own request needs no authorization. Nor does a request for the controller when this node is
+	// not the active one, since it only gets NOT_CONTROLLER.
+	case !ok, atController && !n.cluster.office.Log().Leading():
 		return true
-	case !atController && n.phase < serving && !a.ACL.Public && !z.cache.SuperUser(client.Principal): // the ACLs may be incomplete
+	// A starting node's ACLs may be incomplete, so it closes the connection, unless the API needs no
+	// permission or the client is a super user.
+	case !atController && n.phase < serving && !a.ACL.Public && !z.cache.SuperUser(client.Principal):
 		n.reject(r)
 		return false
 	}
@@ -72,15 +79,16 @@ func (z *authorization) admit(a *api.API, r *Request) bool {
 	if d.Denial != (apiauth.Permission{}) {
 		z.noteDenial(client, a.Key, d.Denial)
 	}
-	if d.Edits != nil { // a handler may submit its narrowed request again
+	// A handler may submit its narrowed request again, so keep the edits of earlier checks. They run last.
+	if d.Edits != nil {
 		z.edits[r.Caller] = append(d.Edits, z.edits[r.Caller]...)
 	}
 	switch {
-	case d.Request != nil:
+	case d.Request != nil: // the original, or a copy without the denied entries
 		r.Body = d.Request
-	case d.Response != nil:
+	case d.Response != nil: // the whole request is denied
 		n.reply(r.Caller, d.Response)
-	default:
+	default: // denied, but the API has no error codes, so close the connection
 		n.reject(r)
 	}
 	return d.Request != nil
@@ -119,6 +127,7 @@ func (z *authorization) access(client wire.RequestContext) *authorizer.Access {
 	return z.cache.For(z.node.Image().ACLs(), client)
 }
 
+// mayFetch authorizes a read of one topic by a consumer or a replica. The partition table calls it.
 func (z *authorization) mayFetch(client wire.RequestContext, topic string, asReplica bool) bool {
 	p := apiauth.FetchPermission(topic, asReplica)
 	allowed := z.access(client).Allows(p.Operation, p.Resource, p.Name)

@@ -30,6 +30,7 @@ func (t topicCreator) createOffsetsTopic(v *controller.View, done func([]control
 // that client's ACLs and quotas.
 func (t topicCreator) send(v *controller.View, req *kmsg.CreateTopicsRequest, done func([]controller.Refusal)) {
 	v.Context.Attach(&req.UnknownTags)
+	// The controller needs the client id only to look up quotas.
 	if v.Image.Quotas().Len() > 0 {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagClientID, []byte(v.ClientID))
 	}

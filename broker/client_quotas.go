@@ -43,6 +43,8 @@ type meteredRequest struct {
 	mutationDebt time.Duration // debt of the controller mutation quota, returned as throttle time
 }
 
+// init derives the limits from the quota window settings. A quota's burst is how much unused time an idle
+// client may save up.
 func (q *clientQuotas) init(n *Node) {
 	// seconds multiplies settings, up to a day.
 	seconds := func(names ...string) time.Duration {
@@ -61,16 +63,20 @@ func (q *clientQuotas) init(n *Node) {
 	q.clients.Burst[quota.Mutation] = seconds("controller.quota.window.num", "controller.quota.window.size.seconds")
 }
 
+// accounts returns the client's account for each kind of quota, or nil where it has no such quota. Charge
+// does nothing on a nil account, and its Debt is 0.
 func (q *clientQuotas) accounts(client quota.Client) [quota.Kinds]*quota.Account {
 	return q.clients.Accounts(q.node.Image().Quotas(), client, q.node.env.Clock.Now())
 }
 
-// charge meters a request when it arrives, whether or not it is authorized.
+// charge meters a request when it arrives, whether or not it is authorized. If the client has a quota, it
+// adds the request to pending, so that finish throttles the response.
 func (q *clientQuotas) charge(r *Request) {
 	if q.node.Image().Quotas().Len() == 0 {
 		return
 	}
 	ctx, ok := clientOf(r)
+	// Skip the nodes' own requests, and a request that a handler dispatches for the second time.
 	if _, charged := q.pending[r.Caller]; !ok || charged || ctx.Principal == wire.NodePrincipal {
 		return
 	}
@@ -79,6 +85,7 @@ func (q *clientQuotas) charge(r *Request) {
 	}
 	_, user, _ := strings.Cut(ctx.Principal.String(), ":")
 	m := meteredRequest{client: quota.Client{User: user, ID: r.ClientID}, key: kmsg.Key(r.Body.Key()), atController: r.Peer != wire.NoPeer}
+	// An automatic topic creation is sent by a broker, which passes the client's id in a tagged field.
 	if create, ok := r.Body.(*kmsg.CreateTopicsRequest); ok && m.atController && !r.Forwarded {
 		id, _ := wire.GetTagBytes(&create.UnknownTags, wire.TagClientID)
 		m.client.ID = string(id)
@@ -87,6 +94,7 @@ func (q *clientQuotas) charge(r *Request) {
 	if accounts == [quota.Kinds]*quota.Account{} {
 		return
 	}
+	// The controller applies only the mutation quota; see mutationLimit.
 	if q.pending[r.Caller] = m; m.atController {
 		return
 	}
@@ -95,6 +103,8 @@ func (q *clientQuotas) charge(r *Request) {
 	case *kmsg.ProduceRequest:
 		accounts[quota.Produce].Charge(r.Size, now)
 	case *kmsg.FetchRequest:
+		// Fetched bytes are charged with the response. Here the response is limited to one burst, or with
+		// Throttled to no records at all.
 		if a := accounts[quota.Fetch]; a != nil {
 			limited := *body
 			limited.MaxBytes = int32(min(int64(body.MaxBytes), a.BurstUnits()))
@@ -103,6 +113,7 @@ func (q *clientQuotas) charge(r *Request) {
 	}
 }
 
+// processingCost estimates the CPU time for a request or response, apart from the fixed requestCost.
 func processingCost(bytes int64, partitions int) (nanos int64) {
 	return bytes*int64(byteCost) + int64(partitions)*int64(partitionCost)
 }
@@ -115,6 +126,7 @@ func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 	if !ok {
 		return nil
 	}
+	// strict is set for the versions that know THROTTLING_QUOTA_EXCEEDED.
 	var strict, validateOnly bool
 	switch req := r.Body.(type) {
 	case *kmsg.CreateTopicsRequest:
@@ -134,6 +146,7 @@ func (q *clientQuotas) mutationLimit(r *Request) func(partitions int) error {
 		} else {
 			account.Charge(int64(partitions), now)
 		}
+		// The response gets a throttle time, unless a strict request has been accepted.
 		if err != nil || !strict {
 			m.mutationDebt = account.Debt(now)
 			q.pending[r.Caller] = m

@@ -48,6 +48,7 @@ func (n *Node) running() []component {
 // flushComponents flushes each component once, and reports whether any had output.
 func (n *Node) flushComponents() (busy bool) {
 	for _, c := range n.running() {
+		// A flush may end the node's life cycle, after which no component may run.
 		if busy = c.flush() || busy; n.phase >= closing {
 			return true
 		}
@@ -63,7 +64,7 @@ func (n *Node) call(from component, to metadata.NodeID, seq uint64, req kmsg.Req
 	switch {
 	case to == n.cfg.ID:
 		n.callLocal(from, seq, wire.Request{Body: req})
-	case n.env.Peers == nil:
+	case n.env.Peers == nil: // the host has no peer network
 		from.response(PeerReply{From: to, Call: CallID(seq), Err: wire.ErrPeerGone})
 	default:
 		n.env.Peers.Call(to, n.callID(from, seq), req)
@@ -87,6 +88,7 @@ func (n *Node) peerReply(r PeerReply) {
 // callLocal dispatches a request from this node to itself, without the network.
 func (n *Node) callLocal(from component, seq uint64, r wire.Request) {
 	r.Peer = n.cfg.ID
+	// An automatic topic creation carries the identity of the client that caused it in tagged fields.
 	r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
 	n.request(Request{Caller: Caller{Conn: localConn, Seq: uint64(n.callID(from, seq))}, Request: r})
 }
@@ -103,6 +105,7 @@ func (n *Node) localReply(r wire.Reply) {
 // send sends a one-way request to another node. A request to this node is dropped.
 func (n *Node) send(to metadata.NodeID, req kmsg.Request) {
 	if n.env.Peers != nil && to != n.cfg.ID {
+		// No response will arrive, so the call id is unused.
 		n.env.Peers.Call(to, 0, req)
 	}
 }

@@ -175,6 +175,8 @@ func (c Config) office() office.Config {
 		MaxLevel: c.MaxLevel, BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
 	}
 	o.Controller.Node, o.Controller.ClusterID, o.Controller.Broker = c.ID, c.ClusterID, c.Broker
+	// By default the node is the only voter. Configured controllers replace that, and a node that only
+	// joins an existing quorum has no configured voters.
 	if len(c.Controllers) > 0 || c.Quorum.JoinOnly {
 		o.Quorum.Voters = nil
 	}
@@ -182,6 +184,7 @@ func (c Config) office() office.Config {
 		o.Quorum.Voters = append(o.Quorum.Voters, quorum.NodeID(p.ID))
 	}
 	const maxLogBytes = "metadata.log.max.record.bytes.between.snapshots"
+	// Only an explicit setting overrides the quorum's own limit.
 	if _, ok := c.Broker.Given(maxLogBytes); ok {
 		o.Quorum.MaxLogBytes = c.Broker.Int(maxLogBytes)
 	}

@@ -10,7 +10,7 @@ const arity = 4
 // tracking their positions.
 type Deadlines[T any] struct {
 	heap []due[T]
-	seq  uint64
+	seq  uint64 // counts insertions, to break ties
 }
 
 type due[T any] struct {
@@ -36,6 +36,7 @@ func (d *Deadlines[T]) Len() int { return len(d.heap) }
 func (d *Deadlines[T]) Add(at Instant, what T) {
 	d.seq++
 	d.heap = append(d.heap, due[T]{at, d.seq, what})
+	// Sift the new value up: move later ancestors down until its place is found.
 	i := len(d.heap) - 1
 	moved := d.heap[i]
 	for i > 0 {
@@ -56,6 +57,8 @@ func (d *Deadlines[T]) Due(now Instant) (what T, ok bool) {
 	}
 	what = d.heap[0].what
 	heap, last := d.heap, len(d.heap)-1
+	// Fill the root by sifting the last value down. i is the vacant slot, and the inner loop finds its
+	// earliest child.
 	moved := &heap[last]
 	i := 0
 	for child := 1; child < last; child = arity*i + 1 {
@@ -71,7 +74,7 @@ func (d *Deadlines[T]) Due(now Instant) (what T, ok bool) {
 		i = child
 	}
 	heap[i] = *moved
-	*moved = due[T]{}
+	*moved = due[T]{} // releases what the unused slot refers to
 	d.heap = heap[:last]
 	return what, true
 }
