@@ -22,26 +22,33 @@ const livePeerWindow = 3 * time.Second
 // into a client connection of wire.NodePrincipal. Releases without it reject the id.
 const InternalClient metadata.NodeID = -2
 
-// acceptHello responds to the first frame on the peer listener.
+// acceptHello responds to a hello with this node's own. The connection then becomes a peer's or, for
+// InternalClient, a client's. If the hello is rejected, c.rejected is set and the connection closes after
+// the response.
 func (c *Conn) acceptHello(now clock.Instant) {
+	// rejectNonPeer sends the rejection itself if the authenticated principal is not a node's.
 	if c.rejectNonPeer() {
 		return
 	}
 	hello, reply := c.request.Body.(*wire.PeerHello), *c.endpoint.Self
 	if reply.Refused = checkHello(c.endpoint.Self, hello); reply.Refused != "" {
 		c.rejected = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
+		// A joining node sends a hello without an identity to learn this node's from the response. That is a
+		// normal close, not a failed handshake.
 		if hello.ClusterID == "" && hello.Node == wire.NoPeer {
-			c.rejected = ErrClosed // a joining node only asked for this one's identity
+			c.rejected = ErrClosed
 		}
 	} else if hello.Node == InternalClient {
 		c.phase, c.context.Listener, c.context.Principal = phaseClient, wire.InternalListener, wire.NodePrincipal
 	} else {
+		// Twin tells the peer the address of another process that uses its node id.
 		reply.Twin = c.server.known.add(c, hello, now)
 		c.phase, c.peer = phasePeer, hello.Node
 	}
 	c.respondToHello(reply)
 }
 
+// respondToHello queues the response to a hello, as a request that completes without reaching the node.
 func (c *Conn) respondToHello(reply wire.PeerHello) {
 	seq := c.pending.add(pendingRequest{correlation: c.request.Correlation}, false)
 	c.pending.complete(seq, wire.Response{Body: &wire.PeerHelloResponse{PeerHello: reply}, Close: c.rejected != nil})
@@ -76,7 +83,8 @@ func checkHelloResponse(self *wire.PeerHello, to wire.Peer, r *wire.PeerHelloRes
 	return nil
 }
 
-// knownPeers has the open peer connections in the order of their handshakes.
+// knownPeers has the open peer connections in the order of their handshakes. It detects duplicate node
+// ids: the same id with different incarnations, each of which identifies one process.
 type knownPeers []knownPeer
 
 type knownPeer struct {

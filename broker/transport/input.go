@@ -6,7 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Need is what the reader of a Conn or Link must do next.
+// Need is what the reader, the goroutine that reads for a Conn or Link, must do next.
 type Need uint8
 
 const (
@@ -29,15 +29,17 @@ const (
 	eagerBytes = 16 << 20
 )
 
-// input assembles one frame at a time. It belongs to the reader.
+// input assembles one frame at a time. It belongs to the reader. The first headerSize bytes are read into
+// header, so that the frame can be checked and admitted before memory is allocated for it. The Conn or Link
+// that embeds input advances need, received and size.
 type input struct {
 	need     Need
 	header   [headerSize]byte
-	received int    // bytes of the current frame, including its length
-	size     int    // of the frame, once its length has arrived
-	frame    []byte // without the length; may be shorter than size while it arrives
-	alloc    func(size int) []byte
-	backlog  []byte // fed but not yet consumed
+	received int                   // bytes of the current frame, including its length
+	size     int                   // bytes of the frame without its length; set once the length has arrived
+	frame    []byte                // without the length; may be shorter than size while it arrives
+	alloc    func(size int) []byte // optional; allocates a whole frame at once
+	backlog  []byte                // fed but not yet consumed
 }
 
 // Need returns what the reader must do next.
@@ -46,13 +48,14 @@ func (in *input) Need() Need { return in.need }
 // Feed adds received bytes for Next. They must not change afterwards.
 func (in *input) Feed(p []byte) {
 	if len(in.backlog) == 0 {
-		in.backlog = slices.Clip(p)
+		in.backlog = slices.Clip(p) // so that a later append does not write to the caller's array
 	} else {
 		in.backlog = append(in.backlog, p...)
 	}
 }
 
-// Buffer returns the space for the next bytes. It is not empty under NeedInput.
+// Buffer returns the space for the next bytes, allocating or growing the frame as needed. It is not empty
+// under NeedInput.
 func (in *input) Buffer() []byte {
 	if in.received < headerSize {
 		return in.header[in.received:]
@@ -66,17 +69,20 @@ func (in *input) Buffer() []byte {
 		copy(in.frame, in.header[wire.PrefixSize:])
 	}
 	have := in.received - wire.PrefixSize
+	// The buffer is full. Double it, up to the frame's size, so that a false length cannot force an
+	// allocation far beyond the bytes that were sent.
 	if have == len(in.frame) {
 		in.frame = append(in.frame, make([]byte, min(in.size-have, have))...)
 	}
 	return in.frame[have:]
 }
 
+// complete reports whether the whole frame has arrived.
 func (in *input) complete() bool {
 	return in.received >= headerSize && in.received == wire.PrefixSize+in.size
 }
 
-// consume moves bytes from the backlog to the frame.
+// consume moves bytes from the backlog to Buffer, and returns their number for Filled.
 func (in *input) consume() int {
 	n := copy(in.Buffer(), in.backlog)
 	if in.backlog = in.backlog[n:]; len(in.backlog) == 0 {

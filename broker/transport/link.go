@@ -26,9 +26,11 @@ const (
 	linkUp
 )
 
-// Link is an outbound connection to a peer that is reopened when it fails.
-// Every call gets exactly one broker.PeerReply. After any error, and before it
-// discards the link, the host closes the connection and calls Disconnect.
+// Link is an outbound connection to a peer that is reopened when it fails. A call is a request that expects
+// a response, and gets exactly one broker.PeerReply. A one-way request gets none.
+//
+// The host dials when Expire says so, calls Connected, and then writes what Take returns. After any error,
+// and before it discards the link, the host closes the connection and calls Disconnect.
 type Link struct {
 	cfg  LinkConfig
 	self wire.PeerHello
@@ -43,26 +45,27 @@ type Link struct {
 
 	// These fields are shared. Only the reader changes state.
 	state       linkState
-	deadline    clock.Instant // of the backoff or the dial
+	deadline    clock.Instant // when the backoff ends (linkDown) or the dial times out (linkDialing)
 	upSince     clock.Instant
 	backoff     time.Duration // delay after the next failed dial
 	flapBackoff time.Duration // delay if the next connection fails within stableAfter
 	helloDue    bool          // the handshake request has yet to be written
-	onDemand    bool          // calls wait for the first connection attempt
+	onDemand    bool          // dial on the first Call and queue calls meanwhile; cleared by Disconnect
 	queue       sendQueue
 	calls       []call // awaiting a response, oldest first
-	correlation int32
+	correlation int32  // the last correlation id that was assigned
 	duplicate   string // see Duplicate
 }
 
+// call is a request that awaits its response.
 type call struct {
 	Request
 	id       broker.CallID
 	deadline clock.Instant
 }
 
-// NewLink returns a link that is not connected yet. The kinds below wire.Links, which every cluster uses,
-// dial at once; the others dial on the first Call. rng supplies the jitter of the backoff.
+// NewLink returns a link that is not connected yet. The kinds numbered below wire.Links, which every cluster
+// uses, dial at once; the others dial on the first Call. rng supplies the jitter of the backoff.
 func NewLink(cfg LinkConfig, self wire.PeerHello, to wire.Peer, kind wire.Link, rng *rand.Rand) *Link {
 	l := &Link{cfg: cfg, self: self, to: to, kind: kind, rand: rng}
 	if kind >= wire.Links {
@@ -81,18 +84,22 @@ func (l *Link) InFlight() int { return len(l.calls) }
 // peer reported one in the last handshake.
 func (l *Link) Duplicate() string { return l.duplicate }
 
-// Call queues a request. If the link is down or full, it returns the failure
-// for the node instead. One-way requests wait for a connection and may be lost.
+// Call queues a request and returns nil. If the link is down or full, it instead returns the failed
+// broker.PeerReply, which the host passes to the node. One-way requests never fail: they wait for a
+// connection and may be lost.
 func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (failed broker.Event) {
 	r := Request{Body: body, correlation: l.correlation + 1, size: estimateSize(body)}
 	if l.onDemand && l.state == linkDown {
-		l.deadline = now
+		l.deadline = now // the next Expire dials
 	}
 	usable := l.Up() || l.onDemand
 	if !wire.OneWay(body) {
+		// The link is full if too many calls await a response, or if the request would overfill the send
+		// queue. An empty queue takes a request of any size.
 		if !usable || len(l.calls) >= l.cfg.MaxOpen || l.queue.bytes > 0 && l.queue.bytes+r.size > l.cfg.MaxQueued {
 			return broker.PeerReply{From: l.to.ID, Call: id, Err: wire.ErrNotSent}
 		}
+		// The peer may hold a Fetch for MaxWaitMillis, so its timeout starts after that.
 		if f, ok := body.(*kmsg.FetchRequest); ok {
 			now = now.Add(time.Duration(max(f.MaxWaitMillis, 0)) * time.Millisecond)
 		}
@@ -101,12 +108,13 @@ func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (fai
 	l.correlation++
 	l.queue.push(r, l.cfg.MaxQueued)
 	if !usable {
-		l.queue.keepForReconnect()
+		l.queue.keepForReconnect() // bounds the one-way requests that wait while the link is down
 	}
 	return nil
 }
 
-// Take returns the requests to write, reusing spare.
+// Take returns the requests to write, reusing spare. During the handshake that is only the hello; queued
+// requests wait until the link is up.
 func (l *Link) Take(spare []Request) []Request {
 	clear(spare)
 	taken := spare[:0]
@@ -130,7 +138,8 @@ func (l *Link) Deadline() clock.Instant {
 	return clock.Never
 }
 
-// Expire reports whether the host is to dial now, or returns ErrTimeout.
+// Expire reports whether the backoff has ended, so that the host is to dial now. It returns ErrTimeout if
+// the dial, the handshake or the oldest call has timed out.
 func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 	switch {
 	case now < l.Deadline():
@@ -144,7 +153,8 @@ func (l *Link) Expire(now clock.Instant) (dial bool, err error) {
 	return false, fmt.Errorf("connection attempt %w", ErrTimeout)
 }
 
-// Connected starts the handshake after a successful dial.
+// Connected starts the handshake after a successful dial. The hello becomes the first call, with correlation
+// id 0, ahead of any that were queued on demand.
 func (l *Link) Connected(now clock.Instant) {
 	l.state, l.helloDue = linkHandshake, true
 	l.calls = slices.Insert(l.calls, 0, call{Request: Request{Body: &l.self}, deadline: after(now, l.cfg.DialTimeout)})
@@ -154,22 +164,25 @@ func (l *Link) Connected(now clock.Instant) {
 // the events for the node. reset means that the peer's machine refused or reset
 // the connection, so that its process has probably ended.
 func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []broker.Event) {
+	// Calls are written only while the link is up, so in any other state they cannot have had an effect.
 	err := wire.ErrNotSent
 	switch l.state {
 	case linkHandshake:
-		l.calls = l.calls[1:]
+		l.calls = l.calls[1:] // the hello is not one of the node's calls
 	case linkUp:
 		if err = wire.ErrPeerGone; now.Sub(l.upSince) >= stableAfter {
 			l.flapBackoff = 0
 		}
-		// Dials that failed before this connection do not count: the controller fences a
-		// broker that is slow to reconnect.
+		// Redial at once after a stable connection, and back off if connections keep failing early. Dials
+		// that failed before this connection do not count, because the controller fences a broker that is
+		// slow to reconnect.
 		l.backoff, l.flapBackoff = l.flapBackoff, l.doubled(l.flapBackoff)
 	}
 	for _, c := range l.calls {
 		events = append(events, broker.PeerReply{From: l.to.ID, Call: c.id, Err: err})
 	}
-	// A dead peer refuses every dial; one link reporting it is enough.
+	// Report the reset of an established connection on any link, but a failed attempt only on the control
+	// link: a dead peer refuses the dials of all links, and one report is enough.
 	if reset && (l.Up() || l.kind == wire.LinkControl) {
 		events = append(events, broker.PeerDown{Peer: l.to.ID})
 	}
@@ -178,6 +191,7 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 	if errors.Is(cause, ErrHandshake) {
 		delay = l.cfg.RefusedBackoff
 	}
+	// The jitter picks a time between half of the delay and all of it.
 	l.state, l.deadline = linkDown, after(now, delay/2+time.Duration(l.rand.Int64N(int64(delay/2)+1)))
 	l.input, l.current, l.response, l.calls, l.helloDue, l.onDemand = input{}, call{}, nil, nil, false, false
 	l.queue.keepForReconnect()

@@ -15,7 +15,7 @@ const maxQueuedWhileDown = 64
 type Request struct {
 	Body        kmsg.Request
 	correlation int32
-	size        int
+	size        int // from estimateSize
 }
 
 // AppendTo appends the request's frame to p.
@@ -28,10 +28,11 @@ func (r Request) oneWay() bool { return wire.OneWay(r.Body) }
 // sendQueue has the unwritten requests of a link, oldest first.
 type sendQueue struct {
 	requests []Request
-	bytes    int
+	bytes    int // sum of the requests' sizes
 }
 
-// push drops the oldest one-way requests as needed to stay within maxBytes.
+// push appends r, after dropping the oldest one-way requests as needed to stay within maxBytes. It never
+// drops r or a request that expects a response, so the queue may still exceed maxBytes.
 func (q *sendQueue) push(r Request, maxBytes int) {
 	for q.bytes+r.size > maxBytes {
 		i := slices.IndexFunc(q.requests, Request.oneWay)
@@ -45,7 +46,8 @@ func (q *sendQueue) push(r Request, maxBytes int) {
 	q.bytes += r.size
 }
 
-// keepForReconnect keeps only the newest one-way requests.
+// keepForReconnect keeps only the newest one-way requests. It is called while the link is down, when Link
+// has already failed the requests that expect a response.
 func (q *sendQueue) keepForReconnect() {
 	q.requests = slices.DeleteFunc(q.requests, func(r Request) bool { return !r.oneWay() })
 	q.requests, q.bytes = slices.Delete(q.requests, 0, max(len(q.requests)-maxQueuedWhileDown, 0)), 0
@@ -54,7 +56,8 @@ func (q *sendQueue) keepForReconnect() {
 	}
 }
 
-// estimateSize approximates the encoded size of a request.
+// estimateSize approximates the encoded size of a request in bytes, without encoding it: a fixed amount,
+// plus the payload or a rough size for each topic and partition.
 func estimateSize(req kmsg.Request) int {
 	const plain = 256
 	switch r := req.(type) {

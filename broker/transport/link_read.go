@@ -13,13 +13,15 @@ import (
 // progressBytes is how much of a large response must arrive per CallTimeout.
 const progressBytes = 1 << 20
 
-// Filled reports that n bytes were read into Buffer.
+// Filled reports that n bytes were read into Buffer, and sets what the reader must do next. A frame takes a
+// Step after its header, to match it with a call, then a Decode once it is complete, and a last Step that
+// returns the reply.
 func (l *Link) Filled(n int) (err error) {
 	before := l.received
 	l.received += n
 	switch {
-	case n == 0 || l.received < wire.PrefixSize:
-	case l.received <= headerSize:
+	case n == 0 || l.received < wire.PrefixSize: // nothing to check yet
+	case l.received <= headerSize: // the length has arrived, and perhaps the correlation id
 		limit := l.cfg.MaxResponse
 		if !l.Up() {
 			limit = wire.MaxHelloFrame
@@ -29,7 +31,7 @@ func (l *Link) Filled(n int) (err error) {
 		}
 	case l.complete():
 		l.need = NeedDecode
-	case l.received/progressBytes > before/progressBytes:
+	case l.received/progressBytes > before/progressBytes: // Step extends the call's deadline
 		l.need = NeedStep
 	}
 	return l.invalid(err)
@@ -42,7 +44,8 @@ func (l *Link) Decode() (err error) {
 	return l.invalid(err)
 }
 
-// invalid turns a decoding error during the handshake into ErrHandshake.
+// invalid turns a decoding error during the handshake into ErrHandshake. It returns any other err, including
+// nil, unchanged.
 func (l *Link) invalid(err error) error {
 	if err != nil && !l.Up() {
 		return fmt.Errorf("%w: %s is not a pawl peer listener: %w", ErrHandshake, l.to, err)
@@ -50,8 +53,9 @@ func (l *Link) invalid(err error) error {
 	return err
 }
 
-// Step matches the current frame with its call, and returns the reply for the
-// node once it is decoded. After the handshake Take may have requests.
+// Step matches the current frame with its call, and returns the reply for the node once the frame is
+// decoded. The response to the hello yields no reply. It brings the link up instead, after which Take may
+// return the requests that were queued meanwhile.
 func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 	if l.response == nil {
 		return nil, l.invalid(l.match(now))
@@ -77,9 +81,9 @@ func (l *Link) match(now clock.Instant) error {
 	switch id := wire.Correlation(l.header[wire.PrefixSize:]); {
 	case len(l.calls) == 0 || l.calls[0].correlation != id:
 		return fmt.Errorf("%w: response with unexpected correlation id %d", wire.ErrMalformed, id)
-	case l.complete():
+	case l.complete(): // the frame ends with its correlation id
 		return fmt.Errorf("%w: empty response", wire.ErrMalformed)
-	case l.Up():
+	case l.Up(): // the handshake keeps its original deadline
 		l.calls[0].deadline = after(now, l.cfg.CallTimeout)
 	}
 	l.current, l.need = l.calls[0], NeedInput

@@ -4,29 +4,35 @@ import "github.com/pawlbroker/pawl/broker/wire"
 
 // pendingRequest is what is kept of a request until its response is sent.
 type pendingRequest struct {
-	held        charge // memory reserved from admission control
+	held        charge // bytes reserved in each of admission control's pools
 	produce     []byte // the frame of a Produce, until admission.park frees it
 	stateBytes  int64  // the memory that the request needs once its frame is freed
-	isProduce   bool
+	isProduce   bool   // stays set after produce is cleared
 	correlation int32
-	complete    bool
-	forwarded   bool
+	complete    bool // the response is ready
+	forwarded   bool // it came in an Envelope (KIP-590), so its response needs one too
 }
 
 // pendingRequests tracks the requests of a connection until the host takes their responses to send them. A
-// request is complete once the node has responded to it.
+// request is complete once the node has responded to it. It is identified by the sequence number that add
+// returns.
+//
+// Responses leave only through ordered, a FIFO queue whose tag for each entry is the pendingRequest. A
+// request normally joins that queue on arrival. On an unordered connection (Endpoint.Unordered) it joins on
+// completion, so that responses are sent in the order in which they become ready.
 type pendingRequests struct {
 	total   uint64 // requests ever added; only the reader changes it
 	ordered wire.Order[pendingRequest]
 	// firstIncomplete is the sequence in ordered below which all requests are complete.
 	firstIncomplete uint64
-	// unordered has, by sequence, the incomplete requests of an unordered or
-	// closed connection. They join ordered when they complete.
+	// unordered has, by sequence number, the incomplete requests of an unordered connection, or the
+	// incomplete produces of a closed one.
 	unordered map[uint64]pendingRequest
 }
 
 func (p *pendingRequests) len() int { return p.ordered.Len() + len(p.unordered) }
 
+// add registers a request and returns its sequence number.
 func (p *pendingRequests) add(r pendingRequest, unordered bool) (seq uint64) {
 	p.total++
 	if !unordered {
@@ -49,6 +55,8 @@ func (p *pendingRequests) remove(seq uint64) pendingRequest {
 	return r
 }
 
+// complete stores the response to a request, and advances firstIncomplete. A request of an unordered
+// connection moves to the end of ordered, where it gets a new sequence number.
 func (p *pendingRequests) complete(seq uint64, resp wire.Response) {
 	if _, ok := p.unordered[seq]; ok {
 		r := p.remove(seq)
@@ -77,7 +85,8 @@ func (p *pendingRequests) update(seq uint64, change func(*pendingRequest)) {
 func (p *pendingRequests) blocked(seq uint64) bool { return seq >= p.firstIncomplete }
 
 // abandon is called when the connection closes. It drops the pending requests and returns their memory.
-// Incomplete produces are kept, because the node may still be writing their batches.
+// Incomplete produces are kept in unordered, because the node may still be writing their batches;
+// Server.Reply releases them.
 func (p *pendingRequests) abandon() (freed charge) {
 	free := func(r pendingRequest) {
 		for id, bytes := range r.held {

@@ -6,7 +6,8 @@ import (
 )
 
 // This file frees the frames of requests that wait for replication, so that slow followers do not use up
-// the memory for reading new requests. Such requests are charged to waitPool instead.
+// the memory for reading new requests. Such requests are charged to waitPool instead of the admission
+// control pools from which they reserved memory to be read and decoded.
 
 // maxOverdraftBytes is the most that one request may add to a full waitPool. It suffices
 // for a produce to about 300 partitions.
@@ -28,15 +29,19 @@ func (s *Server) Release(of wire.Caller) (frame []byte) {
 // memory that the request still needs moves to waitPool or, if it does not fit there, stays charged to the
 // original pools.
 func (a *admission) park(r *pendingRequest) {
+	// Nothing is to be done for a request that holds no memory, such as a peer's, or that is already in
+	// waitPool.
 	if r.held == (charge{}) || r.held[waitPool] > 0 {
 		return
 	}
 	assert.Reached("transport: waiting request gives up its frame")
 	freed, kept := r.held, charge{}
+	// A request fits if waitPool has room for it, or if it is small enough to overdraw the pool.
 	if wait := &a.pools[waitPool]; r.stateBytes <= max(wait.size-wait.used, maxOverdraftBytes) {
 		kept[waitPool] = r.stateBytes
 		wait.used += r.stateBytes
 	} else {
+		// Keep stateBytes of the present reservations, taking from each pool in turn, and free the rest.
 		for id, rest := 0, r.stateBytes; id < len(kept); id++ {
 			kept[id] = min(freed[id], rest)
 			freed[id], rest = freed[id]-kept[id], rest-kept[id]

@@ -24,9 +24,9 @@ type Response struct {
 // AppendTo encodes the response. It adds nothing for a request that gets none.
 func (r *Response) AppendTo(f *wire.Frame) error {
 	switch token, raw := r.response.Body.(rawToken); {
-	case raw:
+	case raw: // a SASL challenge after SaslHandshake version 0: a length, but no Kafka header
 		f.Bytes = append(binary.BigEndian.AppendUint32(f.Bytes, uint32(len(token))), token...)
-	case r.request.forwarded:
+	case r.request.forwarded: // wrapped in an Envelope response (KIP-590)
 		return f.AppendForwarded(r.request.correlation, r.response)
 	case r.response.Body != nil:
 		return f.Append(r.request.correlation, r.response.Body)
@@ -34,8 +34,8 @@ func (r *Response) AppendTo(f *wire.Frame) error {
 	return nil
 }
 
-// Reusable returns the request's frame if the host may overwrite it once the
-// response is sent, and otherwise nil.
+// Reusable returns the frame of a Produce request if the host may overwrite it once the response is sent,
+// and otherwise nil.
 func (r *Response) Reusable() []byte {
 	if r.response.InUse {
 		return nil
@@ -52,7 +52,8 @@ func (c *Conn) Idle() bool { return c.received == 0 && c.InFlight() == 0 }
 // Writable reports whether Take would return a response.
 func (c *Conn) Writable() bool { return !c.finished && c.pending.ordered.Ready() }
 
-// Take returns responses to send, reusing spare. The host passes them to Sent.
+// Take returns responses to send, reusing spare. The host passes them to Sent. A response that closes the
+// connection is the last that Take ever returns.
 func (c *Conn) Take(spare []Response) []Response {
 	taken := spare[:0]
 	for c.Writable() && len(taken) < maxTake {
@@ -72,6 +73,7 @@ func (c *Conn) Sent(responses []Response) (last bool) {
 	}
 	c.sending -= len(responses)
 	clear(responses)
+	// The reader stopped at the in-flight limit. Let it check the limit again.
 	if c.throttled {
 		c.throttled, a.resumed = false, append(a.resumed, c)
 	}
@@ -88,7 +90,7 @@ func AppendRegion(p []byte, r storage.Region) ([]byte, error) {
 	switch {
 	case int64(n) == r.Len:
 		return p, nil
-	case err == nil || errors.Is(err, io.EOF):
+	case err == nil || errors.Is(err, io.EOF): // the file has become shorter
 		err = io.ErrUnexpectedEOF
 	case !vfs.OutOfDescriptors(err):
 		return nil, &storage.RegionError{Region: r, Err: err}
@@ -96,8 +98,8 @@ func AppendRegion(p []byte, r storage.Region) ([]byte, error) {
 	return nil, fmt.Errorf("read region at %d: %w", r.Pos, err)
 }
 
-// Flatten returns the bytes of f with its regions read in, for hosts without
-// sendfile. It fails like AppendRegion.
+// Flatten returns the bytes of f with its holes, the file regions that hold fetched records, read in. It is
+// for hosts without sendfile, and fails like AppendRegion.
 func Flatten(f *wire.Frame) (p []byte, err error) {
 	if len(f.Holes) == 0 {
 		return f.Bytes, nil

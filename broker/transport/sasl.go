@@ -15,6 +15,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file is the SASL authentication of an inbound connection, which is in phaseSASL for the duration of
+// each exchange. A session is the time for which a successful exchange is valid. Both clients and other
+// nodes authenticate here; on the peer listener, it is not always known yet which of the two a connection
+// is.
+
 // maxSASLFrames bounds one authentication. SCRAM after a retried ApiVersions needs five.
 const maxSASLFrames = 8
 
@@ -35,15 +40,17 @@ type SASLExchange func(message []byte) (SASLStep, error)
 
 // SASLStep is the result of one message.
 type SASLStep struct {
+	// Challenge is the message to send to the client.
 	Challenge []byte
 	// Principal is set once the client is authenticated.
 	Principal wire.Principal
-	// Lifetime is when the client must have re-authenticated, or zero for never.
+	// Lifetime is the time within which the client must re-authenticate, or zero for no limit.
 	Lifetime time.Duration
-	// NotClient, if set, restricts the session to nodes of the cluster. It is the error for a client.
+	// NotClient, if set, means that the credential is valid only for a node of the cluster. It is the error
+	// with which a client's connection is rejected.
 	NotClient error
-	// Provisional makes the session expire after Lifetime even on a node's connection, which is otherwise
-	// exempt.
+	// Provisional is set if a node was admitted by a credential that may be out of date. The session then
+	// expires after Lifetime even on a node's connection, which is otherwise exempt.
 	Provisional bool
 }
 
@@ -53,9 +60,9 @@ type SASLStep struct {
 type saslSession struct {
 	cfg       *SASL // nil if the listener has no SASL
 	mechanism string
-	exchange  SASLExchange // nil unless one is in progress
-	raw       bool         // messages have no Kafka header, as after SaslHandshake version 0
-	frames    int
+	exchange  SASLExchange  // nil unless one is in progress
+	raw       bool          // messages have no Kafka header, as after SaslHandshake version 0
+	frames    int           // received since the last successful exchange; see maxSASLFrames
 	client    bool          // the connection is known not to be a node's
 	granted   SASLStep      // of the last successful exchange
 	expires   clock.Instant // zero if the session does not expire
@@ -66,7 +73,9 @@ type rawToken []byte
 
 func (rawToken) Key() int16 { return kmsg.SASLAuthenticate.Int16() }
 
-// rawTokenSize is wire.FrameSize for a message that may be shorter than a request header.
+// rawTokenSize is wire.FrameSize for a SASL message without a Kafka header, which may be shorter than a
+// request header. It must still extend past the headerSize bytes that are read first. For any other length,
+// wire.FrameSize supplies the error.
 func rawTokenSize(prefix []byte, limit int) (int, error) {
 	if size, err := wire.ResponseSize(prefix, limit); err == nil && wire.PrefixSize+size > headerSize {
 		return size, nil
@@ -74,7 +83,8 @@ func rawTokenSize(prefix []byte, limit int) (int, error) {
 	return wire.FrameSize(prefix, limit)
 }
 
-// admit checks the header of a frame that arrives during authentication.
+// admit counts a frame that arrives during authentication, and checks that its API is allowed at this point.
+// A raw message has no API key, so key is ignored for it.
 func (s *saslSession) admit(key kmsg.Key) error {
 	switch s.frames++; {
 	case s.frames > maxSASLFrames:
@@ -91,7 +101,7 @@ func (s *saslSession) admit(key kmsg.Key) error {
 // handshake selects the mechanism. An error closes the connection after the response.
 func (s *saslSession) handshake(req *kmsg.SASLHandshakeRequest) (wire.Body, error) {
 	resp := &kmsg.SASLHandshakeResponse{Version: req.Version, ErrorCode: kerr.IllegalSaslState.Code}
-	again := s.granted.Principal != wire.Anonymous
+	again := s.granted.Principal != wire.Anonymous // this is a re-authentication
 	switch {
 	case s.exchange != nil:
 		return resp, fmt.Errorf("%w: repeated SaslHandshake", ErrAuthentication)
@@ -105,6 +115,8 @@ func (s *saslSession) handshake(req *kmsg.SASLHandshakeRequest) (wire.Body, erro
 	case !slices.Contains(s.cfg.Mechanisms, req.Mechanism):
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
 		return resp, fmt.Errorf("%w: mechanism %.32q is not enabled", ErrAuthentication, req.Mechanism)
+	// A re-authentication cannot change the mechanism. The handshake succeeds, and the SaslAuthenticate that
+	// follows fails.
 	case again && req.Mechanism != s.mechanism:
 		s.exchange = func([]byte) (SASLStep, error) {
 			return SASLStep{}, fmt.Errorf("cannot re-authenticate with %s", req.Mechanism)
@@ -132,10 +144,12 @@ func (s *saslSession) authenticate(req *kmsg.SASLAuthenticateRequest) (wire.Body
 	return resp, err
 }
 
+// step passes one message to the exchange in progress. If that yields a principal, the exchange ends and its
+// result becomes s.granted; Conn.advanceSASL then applies it to the connection.
 func (s *saslSession) step(message []byte) (SASLStep, error) {
 	step, err := s.exchange(message)
 	if err == nil && s.client {
-		err = step.NotClient
+		err = step.NotClient // nil unless the credential is for nodes only
 	}
 	if err != nil {
 		return SASLStep{}, fmt.Errorf("%w: %s: %w", ErrAuthentication, s.mechanism, err)
@@ -152,6 +166,7 @@ func (s *saslSession) step(message []byte) (SASLStep, error) {
 func (c *Conn) Secure(principal wire.Principal, host string, sasl *SASL) {
 	c.context.Principal, c.endpoint.Host = principal, host
 	if sasl != nil {
+		// Self is nil on a client listener, where every connection is a client's.
 		c.sasl.cfg, c.sasl.client, c.phase = sasl, c.endpoint.Self == nil, phaseSASL
 	}
 }
@@ -162,8 +177,9 @@ func (c *Conn) Client() wire.RequestContext { return c.context }
 // Established reports whether no handshake is in progress. Only the reader may call it.
 func (c *Conn) Established() bool { return !c.phase.handshake() }
 
-// decodeClient decodes a client's frame. It responds to SASL requests itself, so that
-// credentials never reach the node.
+// decodeClient decodes a client's frame. It responds to SASL requests itself, by setting c.response, so that
+// credentials never reach the node. An error that it returns closes the connection without a response. One
+// that it stores in c.rejected closes the connection after the response.
 func (c *Conn) decodeClient() (err error) {
 	if c.sasl.raw {
 		step, err := c.sasl.step(c.frame)
@@ -192,10 +208,13 @@ func (c *Conn) decodeClient() (err error) {
 // token provider would partition the cluster. It would protect little, since a peer has full access.
 func (c *Conn) checkExpiry(now clock.Instant) error {
 	switch s := &c.sasl; {
+	// The session never expires, has not expired yet, or is being renewed.
 	case s.expires == 0 || now <= s.expires || s.exchange != nil || c.phase == phaseSASL:
 		return nil
 	case c.phase == phasePeer && !s.granted.Provisional:
 		return nil
+	// The session of a node is provisional, or its connection is not in phasePeer. This is a normal close,
+	// not an authentication failure.
 	case !s.client:
 		return fmt.Errorf("%w: the node's SASL session has expired", ErrClosed)
 	}
@@ -206,8 +225,10 @@ func (c *Conn) checkExpiry(now clock.Instant) error {
 // advanceSASL enters or leaves phaseSASL after a frame.
 func (c *Conn) advanceSASL(now clock.Instant) {
 	switch s := &c.sasl; {
+	// A re-authentication has begun. Clearing the deadline gives it a timeout of its own.
 	case c.phase == phaseClient && s.exchange != nil:
 		c.phase, c.deadline = phaseSASL, 0
+	// The exchange has succeeded. A connection that may be a node's continues with the peer handshake.
 	case c.phase == phaseSASL && s.exchange == nil && s.granted.Principal != wire.Anonymous:
 		c.phase, c.context.Principal, s.expires = phaseClient, s.granted.Principal, 0
 		if !s.client {

@@ -46,7 +46,7 @@ type Server struct {
 	conns             map[uint64]*Conn
 	clients, peers    int               // open connections
 	controllerClients controllerClients // Kafka clients on the peer listener; included in peers
-	known             knownPeers
+	known             knownPeers        // detects duplicate node ids
 }
 
 // NewServer returns a server without connections.
@@ -60,7 +60,8 @@ func NewServer(cfg Config) *Server {
 // SetMaxConnections changes Config.MaxConnections. Open connections stay open.
 func (s *Server) SetMaxConnections(n int) { s.cfg.MaxConnections = n }
 
-// Accept adds a connection with an id that was never used, or returns ErrLimit.
+// Accept adds a connection, or returns ErrLimit if there are too many. The caller must never have used id
+// before.
 func (s *Server) Accept(id uint64, e Endpoint) (*Conn, error) {
 	assert.That(s.conns[id] == nil, "transport: connection id reused")
 	c := &Conn{server: s, id: id, endpoint: e, peer: wire.NoPeer}
@@ -90,6 +91,7 @@ func (s *Server) Reply(to wire.Caller, resp wire.Response) bool {
 	switch {
 	case c == nil:
 		return false
+	// The response is dropped. If the request is a Produce, it has held its memory until now.
 	case c.closed:
 		s.admission.release(c.pending.remove(to.Seq).held)
 		s.forgetIfDrained(c)
@@ -97,20 +99,23 @@ func (s *Server) Reply(to wire.Caller, resp wire.Response) bool {
 	}
 	before := c.Writable()
 	c.pending.complete(to.Seq, resp)
+	// If the response must wait behind an earlier request and nothing reads its request's frame any more,
+	// give up that frame's reservation now, so that new requests can be read.
 	if !resp.InUse && !c.endpoint.Unordered && c.pending.blocked(to.Seq) {
 		s.admission.park(c.pending.ordered.Tag(to.Seq))
 	}
 	return !before && c.Writable()
 }
 
+// forgetIfDrained removes a closed connection once it has no pending request.
 func (s *Server) forgetIfDrained(c *Conn) {
 	if c.pending.len() == 0 {
 		delete(s.conns, c.id)
 	}
 }
 
-// Resumed returns the id of a connection that no longer has to wait. The host
-// drains it after Reply, Release, Step, Next, Expire, Sent and Close.
+// Resumed removes and returns the id of a connection whose reader no longer has to wait (see NeedResume).
+// The host calls it until ok is false after Reply, Release, Step, Next, Expire, Sent and Close.
 func (s *Server) Resumed() (id uint64, ok bool) {
 	a := &s.admission
 	if len(a.resumed) == 0 {

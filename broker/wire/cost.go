@@ -12,6 +12,9 @@ import (
 // Growth before it is decoded. For a small frame, Cost includes Growth, which saves the
 // second step. Reserving from two separate budgets in this order cannot deadlock, because
 // a request that holds its Growth waits for no more memory.
+//
+// A plain request is any but a Produce. Its decoded size is bounded by a multiple of its frame's size.
+// Produce frames are too large for that, so their elements, the topics and partitions, are counted.
 
 const (
 	// MaxPlainFrame is the frame size limit of all APIs except Produce and SyncGroup, unless
@@ -20,6 +23,7 @@ const (
 	// CostHeader is the number of leading bytes of a frame that Cost needs.
 	CostHeader = 2
 
+	// smallFrame is the largest frame whose Cost includes its Growth.
 	smallFrame = 4 << 10 // bytes
 	// requestCost covers a request's fixed overhead: its structs, its slot in the Order and
 	// its response.
@@ -38,8 +42,8 @@ const (
 	// freeElements is the number of topics and partitions that a Produce of any size may
 	// have.
 	freeElements = 16
-	// produceGrowth bounds the decoded bytes per byte of a Produce that passed countProduce,
-	// not counting freeElements.
+	// produceGrowth bounds the decoded bytes per byte of a Produce that passed countProduce, not counting
+	// freeElements. It is elementCost / elementBytes, rounded up.
 	produceGrowth = (elementCost + elementBytes - 1) / elementBytes
 )
 
@@ -57,11 +61,12 @@ func CostWithin(header []byte, size int, memoryBytes int64) (int64, error) {
 	case plain && key != kmsg.SyncGroup && int64(size) > limit:
 		return 0, fmt.Errorf("%w: %d bytes; requests other than Produce and SyncGroup are limited to %d, or to 1/%d of pawl.memory.max",
 			ErrFrameSize, size, MaxPlainFrame, 2*plainGrowth)
-	case size > smallFrame:
+	case size > smallFrame: // only the frame; Growth is reserved later
 		return requestCost + int64(size), nil
 	case plain:
 		return requestCost + (1+plainGrowth)*int64(size), nil
 	}
+	// A small Produce: the frame, and the most elements that countProduce allows for its size.
 	return requestCost + freeElements*elementCost + (1+produceGrowth)*int64(size), nil
 }
 
@@ -73,13 +78,14 @@ func Growth(frame []byte) (int64, error) {
 		return 0, nil
 	}
 	key := kmsg.Key(binary.BigEndian.Uint16(frame))
+	// Elements are counted only for a Produce and for a SyncGroup above MaxPlainFrame.
 	if key != kmsg.Produce && (key != kmsg.SyncGroup || len(frame) <= MaxPlainFrame) {
 		return plainGrowth * int64(len(frame)), nil
 	}
 	r := newReader(frame)
-	r.Span(2)
+	r.Span(2) // API key; Span skips that many bytes
 	version := r.Int16()
-	r.Span(4)
+	r.Span(4)                // correlation id
 	r.Span(r.size(false, 2)) // client id
 	if key == kmsg.SyncGroup {
 		growth, err := syncGroupGrowth(r, version)
@@ -101,6 +107,7 @@ func Growth(frame []byte) (int64, error) {
 // Held returns the parts of the frame's Cost and Growth that the decoded request still
 // needs. They never exceed what was reserved.
 func (r *Request) Held() (cost, growth int64) {
+	// r.Produce has an entry per partition. Count two elements for each, since it may have its own topic.
 	elements := int64(2 * len(r.Produce))
 	switch produce := r.Produce != nil; {
 	case r.Size > smallFrame && produce:
@@ -136,7 +143,7 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 			break
 		}
 		if version >= produceTopicID {
-			r.Span(16)
+			r.Span(16) // topic id
 		} else {
 			r.Span(r.size(flexible, 2)) // name
 		}
@@ -146,7 +153,7 @@ func countProduce(p []byte, version int16) (elements int, err error) {
 			if elements > limit || !r.Ok() {
 				break
 			}
-			r.Span(4)
+			r.Span(4)                   // partition index
 			r.Span(r.size(flexible, 4)) // records
 			if flexible {
 				r.skipTags()

@@ -9,13 +9,14 @@ import (
 // DamagedLog identifies a log that has lost acknowledged records.
 type DamagedLog struct {
 	Topic metadata.TopicID
-	Index int32
+	Index int32 // the partition
 	// Epoch is the partition epoch that the node knew when it found the loss. The replica
 	// can rejoin the ISR only in a later epoch, with a new log. Epoch is unused in a
 	// registration, since the node has not replicated anything by then.
 	Epoch metadata.PartitionEpoch
 }
 
+// damagedSize is the encoded size of a DamagedLog: topic id, partition index and epoch.
 const damagedSize = 16 + 4 + 4
 
 // EncodeDamaged encodes logs as the value of TagDamaged.

@@ -27,6 +27,7 @@ var httpMethods = [...]string{"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "P
 // returns an ErrForeign that names the protocol. Either would otherwise look like a frame
 // of hundreds of megabytes.
 func Hello(prefix []byte) error {
+	// A TLS record starts with its content type, 0x16 for a handshake, and the major version 3.
 	if prefix[0] == 0x16 && prefix[1] == 0x03 {
 		return fmt.Errorf("%w: a TLS handshake on a plaintext listener", ErrForeign)
 	}

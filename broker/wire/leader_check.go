@@ -55,6 +55,7 @@ func (c *LeaderCheck) ReadFrom(src []byte) error {
 	r := kbin.Reader{Src: src}
 	c.Node, c.Reply, c.BrokerEpoch, c.SentAt = metadata.NodeID(r.Int32()), r.Bool(), metadata.BrokerEpoch(r.Int64()), r.Int64()
 	n := r.ArrayLen()
+	// Each element is a topic id, a partition index and a leader epoch.
 	if err := checkArrayLen(&r, n, 16+4+4); err != nil {
 		return err
 	}

@@ -7,9 +7,9 @@ import "github.com/pawlbroker/pawl/storage/assert"
 //
 // Source: Kafka's protocol guide, "Network": one connection, one order.
 type Order[T any] struct {
-	slots []slot[T] // ring buffer; slots[head] is the oldest pending request
+	slots []slot[T] // ring buffer whose length is a power of two; slots[head] is the oldest request
 	head  int
-	len   int
+	len   int    // number of pending requests, whose sequence numbers are [next-len, next)
 	next  uint64 // sequence of the next request
 }
 
@@ -48,9 +48,10 @@ func (o *Order[T]) Answer(seq uint64, resp Response) {
 	s.complete, s.resp = true, resp
 }
 
-// Tag returns the tag of a request whose response was not popped, or nil. It is valid
-// until the next call.
+// Tag returns the value passed to Expect for a request whose response was not popped, or nil. The pointer is
+// valid until the next call.
 func (o *Order[T]) Tag(seq uint64) *T {
+	// For a request that was already popped, the unsigned subtraction wraps around and fails the test.
 	if i := seq - (o.next - uint64(o.len)); i < uint64(o.len) {
 		return &o.at(int(i)).tag
 	}

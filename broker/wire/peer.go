@@ -43,7 +43,8 @@ const (
 	LinkFetch = Link(api.FetchLink)
 	// LinkForward carries clients' requests to the active controller.
 	LinkForward = Link(api.ForwardLink)
-	// LinkTransaction carries verifications, whose responses may wait for markers.
+	// LinkTransaction carries a partition leader's requests to verify a transaction with its coordinator
+	// (KIP-890). Their responses may wait for transaction markers.
 	LinkTransaction = Link(api.TransactionLink)
 	// LinkMarker carries transaction markers, whose responses wait for replication.
 	LinkMarker = Link(api.MarkerLink)
@@ -89,7 +90,7 @@ type FetchedPartition struct {
 	Err           error // the leader's error, or nil
 	HighWatermark record.Offset
 	LogStart      record.Offset
-	Diverging     Divergence
+	Diverging     Divergence // where the follower must truncate, if anywhere
 	// Leader and LeaderEpoch are the current leader according to the response (KIP-951), or
 	// -1.
 	Leader      metadata.NodeID

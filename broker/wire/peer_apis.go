@@ -49,7 +49,8 @@ func nameOf(key kmsg.Key) string {
 	return key.Name()
 }
 
-// sender returns the node id in a request between nodes, if it has one.
+// sender returns the node id that a request between nodes names as its sender, if it has such a field. The
+// request's API must be one of ServedToPeers.
 func sender(body kmsg.Request) (metadata.NodeID, bool) {
 	if p, ok := body.(privateRequest); ok {
 		return p.sender(), true

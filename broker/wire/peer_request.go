@@ -20,7 +20,7 @@ const MaxHelloFrame = 4 << 10
 // set.
 func AppendRequest(frame []byte, correlation int32, clientID string, req kmsg.Request) []byte {
 	start := len(frame)
-	frame = append(frame, 0, 0, 0, 0)
+	frame = append(frame, 0, 0, 0, 0) // the length, set below
 	frame = appendRequest(frame, correlation, clientID, req)
 	binary.BigEndian.PutUint32(frame[start:], uint32(len(frame)-start-PrefixSize))
 	return frame
@@ -55,12 +55,12 @@ func DecodeHello(frame []byte) (hello *PeerHello, correlation int32, err error) 
 	return hello, h.correlation, nil
 }
 
-// DecodePeer is like Decode, for a frame that another node sent.
+// DecodePeer is like Decode, for a frame that another node sent. peer is the node id from the connection's
+// handshake, and it is an error if the request names a different sender. As in Decode, a non-nil early is a
+// response to send without passing the request to the node.
 //
-// A forwarded request is unwrapped from its Envelope and has Forwarded set. Its response,
-// including an early one, must be encoded with Frame.AppendForwarded.
-//
-// It also fails if the request names a sender other than the node of the handshake.
+// A forwarded request is unwrapped from its Envelope and has Forwarded set. Its response, including an early
+// one, must be encoded with Frame.AppendForwarded.
 func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Request, early *Response, err error) {
 	h, r := readHeader(frame)
 	req = h.request(frame, peer)
@@ -81,6 +81,7 @@ func DecodePeer(frame []byte, peer metadata.NodeID, maxDecompressed int) (req Re
 	if from, named := sender(body); named && from != peer {
 		return req, nil, fmt.Errorf("%w: %s names node %d but was sent by node %d", ErrMalformed, nameOf(served.Key), from, peer)
 	}
+	// A request sent on behalf of a client has that client's principal and listener in tagged fields.
 	req.SetContext(AttachedContext(body))
 	if e, ok := body.(*kmsg.EnvelopeRequest); ok {
 		return unwrapRequest(req, e, maxDecompressed)

@@ -41,7 +41,7 @@ func DecodeResponse(req kmsg.Request, frame []byte) (any, error) {
 // readResponse reads a response whose version is set.
 func readResponse(resp kmsg.Response, frame []byte) error {
 	r := newReader(frame)
-	r.Int32()
+	r.Int32() // correlation id
 	if flexibleHeader(resp) {
 		r.skipTags()
 	}
@@ -72,6 +72,8 @@ func fetched(r *kmsg.FetchResponse, size int) *Fetched {
 	return f
 }
 
+// fetchedPartition converts one partition of a Fetch response. It keeps the batches up to the first that is
+// corrupt or incomplete, and reports that one in Bad.
 func fetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartition) FetchedPartition {
 	f := FetchedPartition{
 		Topic:         topic,
@@ -83,6 +85,7 @@ func fetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartitio
 		Leader:        metadata.NodeID(p.CurrentLeader.LeaderID),
 		LeaderEpoch:   record.LeaderEpoch(p.CurrentLeader.LeaderEpoch),
 	}
+	// A pawl leader sends the compaction state of its log in a tagged field that Kafka does not have.
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag != tagCompaction {
 			return
@@ -95,7 +98,7 @@ func fetchedPartition(topic metadata.TopicID, p *kmsg.FetchResponseTopicPartitio
 	})
 	for rest := p.RecordBatches; len(rest) > 0 && f.Bad == nil; {
 		var b record.Batch
-		b, rest, f.Bad = record.Cut(rest)
+		b, rest, f.Bad = record.Cut(rest) // splits off one batch and checks its CRC
 		if f.Bad != nil {
 			break
 		}

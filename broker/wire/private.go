@@ -25,10 +25,10 @@ type (
 		private
 		ClusterID   string
 		Node        metadata.NodeID
-		Incarnation metadata.IncarnationID
-		Version     string // pawl's version
-		Address     string // the node's peer listener as host:port, or empty
-		Refused     string // in a response: why the connection is rejected, or empty
+		Incarnation metadata.IncarnationID // identifies the process; changes with each restart
+		Version     string                 // pawl's version
+		Address     string                 // the node's peer listener as host:port, or empty
+		Refused     string                 // in a response: why the connection is rejected, or empty
 		// Twin is set in a response if the node id is a duplicate. It is the address of
 		// another process that recently connected with the same id.
 		Twin string
@@ -127,7 +127,7 @@ func (q *QuorumMessages) ReadFrom(src []byte) error {
 	q.From = metadata.NodeID(r.Int32())
 	q.Address = r.String()
 	n := r.ArrayLen()
-	if err := checkArrayLen(&r, n, 4); err != nil {
+	if err := checkArrayLen(&r, n, 4); err != nil { // each message has at least its length
 		return err
 	}
 	q.Messages = make([][]byte, n)
@@ -137,6 +137,7 @@ func (q *QuorumMessages) ReadFrom(src []byte) error {
 	return r.Complete()
 }
 
+// progressPartitionSize is the encoded size of a ProgressPartition: its fields, in order.
 const progressPartitionSize = 16 + 4 + 4 + 8 + 8
 
 // AppendTo implements kmsg.Request.

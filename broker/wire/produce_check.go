@@ -32,13 +32,15 @@ func checkProduce(req *kmsg.ProduceRequest, maxDecompressed int) []ProduceEntry 
 	return entries
 }
 
-// checkRecords validates the records of one partition of a Produce, and corrects a
-// wrong max timestamp in their header.
+// checkRecords validates the records of one partition of a Produce: that they are exactly one batch, then
+// its CRC, then the decompressed records. codec.Validate also corrects a wrong max timestamp in the batch
+// header, in place.
 func checkRecords(p []byte, version int16, maxDecompressed int) ProduceEntry {
 	if err := checkFraming(p, version); err != nil {
 		return ProduceEntry{Err: err, Unframed: true}
 	}
 	b, _, err := record.Cut(p)
+	// ErrInvalidRecord is not retriable, unlike the CORRUPT_MESSAGE that a failed CRC check yields.
 	if errors.Is(err, record.ErrOffsetRange) { // the CRC is right, so a retry cannot help
 		err = fmt.Errorf("%w: %w", ErrInvalidRecord, err)
 	}
@@ -63,7 +65,7 @@ func checkFraming(p []byte, version int16) error {
 	if len(p) == 0 {
 		return fmt.Errorf("%w: no record batch", ErrInvalidRecord)
 	}
-	if len(p) > magicAt && p[magicAt] != 2 {
+	if len(p) > magicAt && p[magicAt] != 2 { // only record batches (format 2) are stored
 		return fmt.Errorf("%w: magic %d", record.ErrMagic, p[magicAt])
 	}
 	b, rest, err := record.Peek(p)

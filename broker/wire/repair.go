@@ -13,16 +13,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Repair is a one-way message between two replicas of a partition, one of which is or may
-// be corrupt. It needs metadata.LevelRecovery.
+// Repair is a one-way message between two replicas of a partition, one of which is or may be corrupt.
+// Requests and replies are both Repairs, told apart by Kind. It needs metadata.LevelRecovery.
 type Repair struct {
 	private
 	Node     metadata.NodeID // the sender
 	Kind     RepairKind
 	ID       uint64 // chosen by the requester, and repeated in the reply
 	Log      storage.LogID
-	From, To record.Offset
-	Copy     storage.Copy
+	From, To record.Offset // their meaning depends on Kind
+	Copy     storage.Copy  // in a RepairCopy: the batches, and the compaction state of their log
 }
 
 // RepairKind says what a Repair requests or replies.
@@ -37,11 +37,13 @@ const (
 	RepairRead
 	// RepairVerify requests the verification of a part of the log, starting at From.
 	RepairVerify
-	// RepairCopy replies with the first of the batches, or with none if the replica lacks them.
+	// RepairCopy replies to a RepairRead with a prefix of the requested batches, or with none if the replica
+	// lacks them.
 	RepairCopy
-	// RepairVerified replies that the log is intact up to From, and ends at To.
+	// RepairVerified replies to a RepairVerify that the part was intact. From is the offset at which to
+	// continue, and To is the log end offset.
 	RepairVerified
-	// RepairCorrupt replies that the replica is damaged there.
+	// RepairCorrupt replies that the sender's own replica is damaged, so that it cannot serve the request.
 	RepairCorrupt
 )
 

@@ -31,6 +31,8 @@ func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, er
 	if !ok {
 		return req, nil, fmt.Errorf("%w: api key %d", ErrUnsupportedVersion, h.key)
 	}
+	// Versions from Advertised up to Min are not served either, but they are decoded so that rejectEarly can
+	// respond with an error. An unknown version of ApiVersions also gets a response (KIP-511).
 	if h.version < served.Advertised || h.version > served.Max {
 		if served.Key == kmsg.ApiVersions {
 			return req, &Response{Body: unknownAPIVersions()}, nil
@@ -57,6 +59,8 @@ type header struct {
 	correlation  int32
 }
 
+// readHeader reads a frame's header and returns a reader positioned at the client id. The caller checks the
+// reader's Ok, which is false if the frame is too short.
 func readHeader(frame []byte) (header, reader) {
 	r := newReader(frame)
 	return header{r.Int16(), r.Int16(), r.Int32()}, r
@@ -99,6 +103,7 @@ func newRequest(key kmsg.Key) kmsg.Request {
 func read(body kmsg.Request, p []byte) error {
 	switch b := body.(type) {
 	case *kmsg.ProduceRequest:
+		// Reject a body that claims more partitions than it can hold, before kmsg allocates them.
 		if _, err := countProduce(p, b.Version); err != nil {
 			return err
 		}
@@ -141,7 +146,9 @@ func rejectEarly(body kmsg.Request, served Range) *Response {
 			return rejectOldProduce(b)
 		}
 	case *kmsg.ApiVersionsRequest:
-		halfTarget := b.Version >= 5 && (b.ClusterID == nil) != (b.NodeID == -1) // KIP-1242 requires both or neither
+		// From version 5 a client may name the cluster and the node that it expects to reach, but it must
+		// give both or neither (KIP-1242). From version 3 it must give a valid software name and version.
+		halfTarget := b.Version >= 5 && (b.ClusterID == nil) != (b.NodeID == -1)
 		if halfTarget || b.Version >= 3 && !(isSoftwareName(b.ClientSoftwareName) && isSoftwareName(b.ClientSoftwareVersion)) {
 			return &Response{Body: ErrorResponse(b, metadata.ErrInvalidRequest)}
 		}
@@ -191,6 +198,7 @@ func (r *reader) nullableString() string {
 	return string(r.Span(n))
 }
 
+// skipTags skips a section of tagged fields: a count, then the tag, size and value of each.
 func (r *reader) skipTags() {
 	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
 		r.Uvarint()
@@ -204,7 +212,7 @@ func (r *reader) size(flexible bool, width int) int {
 	n := 0
 	switch {
 	case flexible:
-		n = int(r.Uvarint()) - 1
+		n = int(r.Uvarint()) - 1 // a compact length is stored plus one; 0 is null
 	case width == 2:
 		n = int(r.Int16())
 	default:

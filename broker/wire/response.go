@@ -45,9 +45,9 @@ func (f *Frame) Size() int64 { return f.size }
 // 2 GiB or more, and then leaves the frame unchanged.
 func (f *Frame) Append(correlation int32, body Body) error {
 	start, holes := len(f.Bytes), len(f.Holes)
-	f.Bytes = append(f.Bytes, 0, 0, 0, 0)
+	f.Bytes = append(f.Bytes, 0, 0, 0, 0) // the length, set below
 	f.Bytes = binary.BigEndian.AppendUint32(f.Bytes, uint32(correlation))
-	var regions int64
+	var regions int64 // bytes in the new holes
 	switch b := body.(type) {
 	case *FetchResponse:
 		regions = f.appendFetch(b)
@@ -126,7 +126,7 @@ func (f *Frame) appendFetch(r *FetchResponse) (regions int64) {
 			}
 		}
 		if flexible {
-			p = append(p, 0)
+			p = append(p, 0) // topic: no tags
 		}
 	}
 	if flexible {
@@ -174,22 +174,23 @@ func appendAborted(p []byte, list *[]storage.AbortedTxn, flexible bool) []byte {
 	return p
 }
 
-// Tags of a Fetch response, and the sizes of their values in bytes, without nested tags.
+// Tagged fields of a Fetch response, and the sizes of their values in bytes. The last byte of each of
+// Kafka's values is its own empty tag section.
 const (
 	tagDiverging     = 0
-	tagDivergingSize = 4 + 8 + 1
+	tagDivergingSize = 4 + 8 + 1 // epoch, end offset, no tags
 	tagLeader        = 1
-	tagLeaderSize    = 4 + 4 + 1
-	tagNodes         = 0 // of the whole response
+	tagLeaderSize    = 4 + 4 + 1 // leader id, leader epoch, no tags
+	tagNodes         = 0         // of the whole response
 
 	// tagCompaction is pawl's own and goes to followers only: three int64 offsets.
 	tagCompaction     = 10000
 	tagCompactionSize = 3 * 8
 )
 
-// appendPartitionTags adds all tags of one partition.
+// appendPartitionTags appends the tag section of one partition: Kafka's tags, then pawl's.
 func appendPartitionTags(p []byte, part *FetchPartition) []byte {
-	count := len(p)
+	count := len(p) // position of the section's one-byte tag count, which appendMore writes
 	p = appendMore(p, part.More)
 	if c := part.Compaction; c != (storage.Compaction{}) {
 		p[count]++
@@ -201,7 +202,8 @@ func appendPartitionTags(p []byte, part *FetchPartition) []byte {
 	return p
 }
 
-// appendMore adds Kafka's tags of one partition.
+// appendMore starts the tag section of one partition and appends Kafka's tags. The section begins with the
+// number of tags, which starts at 0 and is incremented in place for each.
 //
 // Sources: KIP-595 (diverging epoch), KIP-951 (current leader).
 func appendMore(p []byte, m *FetchMore) []byte {
@@ -247,9 +249,9 @@ func appendNodes(p []byte, nodes []Node, version int16) []byte {
 		} else {
 			value = kbin.AppendCompactString(value, n.Rack)
 		}
-		value = append(value, 0)
+		value = append(value, 0) // no tags
 	}
-	p = append(p, 1, tagNodes)
+	p = append(p, 1, tagNodes) // the tag count, and the one tag
 	p = binary.AppendUvarint(p, uint64(len(value)))
 	return append(p, value...)
 }

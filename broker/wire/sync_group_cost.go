@@ -16,11 +16,14 @@ const (
 	syncElementCost = 512 // bytes
 )
 
-// syncGroupGrowth is Growth for the body of a large SyncGroup.
+// syncGroupGrowth returns the memory that decoding a large SyncGroup allocates for its elements, the
+// assignments and tagged fields. It counts them by skipping through the frame. r must be positioned after
+// the header's client id.
 func syncGroupGrowth(r reader, version int16) (int64, error) {
 	flexible := (&kmsg.SyncGroupRequest{Version: version}).IsFlexible()
 	skipString := func() { r.Span(r.size(flexible, 2)) }
 	elements := int64(0)
+	// countTags skips a section of tagged fields and adds their number to elements.
 	countTags := func() {
 		if flexible {
 			count := r // a copy, which leaves the count for skipTags
@@ -43,10 +46,11 @@ func syncGroupGrowth(r reader, version int16) (int64, error) {
 	}
 	assignments := r.size(flexible, 4)
 	for elements += int64(assignments); assignments > 0 && elements <= maxSyncElements && r.Ok(); assignments-- {
-		skipString() // member id
-		r.Span(r.size(flexible, 4))
+		skipString()                // member id
+		r.Span(r.size(flexible, 4)) // assignment
 		countTags()
 	}
+	// The last tagged fields are those of the request itself.
 	if countTags(); elements > maxSyncElements || !r.Ok() {
 		return 0, fmt.Errorf("%w: SyncGroup is truncated, or has more than %d assignments and tagged fields", ErrMalformed, maxSyncElements)
 	}

@@ -50,9 +50,9 @@ type Request struct {
 // codec and records are valid, or the error with which to reject it.
 type ProduceEntry struct {
 	Batch record.Batch
-	Facts record.Facts
+	Facts record.Facts // a summary of the records, for the checks against the topic's configuration
 	Err   error
-	Sizes record.Sizes
+	Sizes record.Sizes // of the records without compression
 	// Unframed is set if Err concerns the request rather than a batch: the partition does
 	// not have exactly one batch of a kind that the version allows. Such an error takes
 	// precedence over the partition's errors.
