@@ -79,6 +79,7 @@ func aclDelete(a *App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			// A flag applies to all filters, so the first shows whether a principal or a resource was named.
 			if !all && filters[0].Principal == "" && filters[0].Name == "" {
 				return Usage("name a principal or a resource, or give --all")
 			}
@@ -107,6 +108,7 @@ func runACLs(ctx context.Context, a *App, action func(context.Context, *kgo.Clie
 	})
 }
 
+// createACLs creates the ACLs and returns them. If only some fail, the error says how many were created.
 func createACLs(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, error) {
 	if err := awaitController(ctx, client); err != nil {
 		return nil, err
@@ -191,6 +193,7 @@ func deleteACLs(ctx context.Context, client *kgo.Client, filters []acl) (acls []
 	return acls, nil
 }
 
+// responseError returns the error for a response's code and message, or nil if the code is 0.
 func responseError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err == nil || message == nil {

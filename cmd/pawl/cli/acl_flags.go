@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file turns the flags of `pawl acl` into ACLs to create, or into filters for listing and deleting.
+
 // acl is an ACL or a filter of ACLs. In a filter, an empty string or ANY matches everything.
 type acl struct {
 	Principal    string                      `json:"principal"`
@@ -21,7 +23,7 @@ type acl struct {
 	Name         string                      `json:"resource_name"`
 }
 
-// sortACLs also removes duplicates.
+// sortACLs sorts acls in place and returns them without duplicates.
 func sortACLs(acls []acl) []acl {
 	slices.SortFunc(acls, func(a, b acl) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.ResourceType, b.ResourceType), cmp.Compare(a.Name, b.Name),
@@ -66,7 +68,8 @@ func (f *aclFlags) register(flags *pflag.FlagSet, patternHelp string) {
 
 // filters returns the combinations, with wildcards for the flags that are not given.
 func (f *aclFlags) filters() (filters []acl, err error) {
-	// An unset shell variable must not widen a filter.
+	// Reject empty values, because an unset shell variable must not widen a filter. --operation "" yields an
+	// empty list that is not nil.
 	if slices.Contains(slices.Concat(f.principals, f.hosts, f.topics, f.groups, f.transactionalIDs), "") || f.operations != nil && len(f.operations) == 0 {
 		return nil, Usage("a principal, host, operation or resource name is empty")
 	}
@@ -79,6 +82,7 @@ func (f *aclFlags) filters() (filters []acl, err error) {
 		if err != nil {
 			return nil, err
 		}
+		// The nested loops assign directly to the fields of filter, and the innermost appends a copy of it.
 		for _, filter.Principal = range orDefault(f.principals, "") {
 			if filter.Principal != "" && !strings.Contains(filter.Principal, ":") {
 				filter.Principal = "User:" + filter.Principal
@@ -93,7 +97,8 @@ func (f *aclFlags) filters() (filters []acl, err error) {
 	return sortACLs(filters), nil
 }
 
-// resources returns one filter for each resource, with the pattern and permission set.
+// resources returns one filter for each resource, with the pattern and permission set. If the flags name no
+// resource, it returns a single filter that matches any.
 func (f *aclFlags) resources() (resources []acl, err error) {
 	base := acl{ResourceType: kmsg.ACLResourceTypeAny, Permission: kmsg.ACLPermissionTypeAny}
 	if base.Pattern, err = kmsg.ParseACLResourcePatternType(cmp.Or(f.pattern, "any")); err != nil {
@@ -118,11 +123,13 @@ func (f *aclFlags) resources() (resources []acl, err error) {
 	add(kmsg.ACLResourceTypeGroup, f.groups...)
 	add(kmsg.ACLResourceTypeTransactionalId, f.transactionalIDs...)
 	if f.cluster {
-		add(kmsg.ACLResourceTypeCluster, "kafka-cluster")
+		add(kmsg.ACLResourceTypeCluster, "kafka-cluster") // Kafka's fixed name for this resource
 	}
 	return orDefault(resources, base), nil
 }
 
+// operationsOn returns the operations that --operation, --producer and --consumer select for a resource
+// type, or ANY if none of those flags is given.
 func (f *aclFlags) operationsOn(kind kmsg.ACLResourceType) (operations []kmsg.ACLOperation, err error) {
 	names := slices.Clone(f.operations)
 	if f.producer {
@@ -147,6 +154,8 @@ func (f *aclFlags) operationsOn(kind kmsg.ACLResourceType) (operations []kmsg.AC
 // creations returns the combinations as complete ACLs. It rejects those that could
 // never apply, which a broker would store without complaint.
 func (f aclFlags) creations() ([]acl, error) {
+	// Apply the defaults of a new ACL, to this copy of the flags. Any wildcard that is left in the filters
+	// then stands for a missing flag.
 	f.pattern, f.hosts, f.allow = cmp.Or(f.pattern, "literal"), orDefault(f.hosts, "*"), f.allow || !f.deny
 	acls, err := f.filters()
 	for _, c := range acls {
@@ -160,10 +169,12 @@ func (f aclFlags) creations() ([]acl, error) {
 			return nil, Usage("name a resource with --topic, --group, --transactional-id or --cluster")
 		case c.Operation == kmsg.ACLOperationAny:
 			return nil, Usage("name the operations with --operation, --producer or --consumer")
+		// kmsg spells an operation DESCRIBE_CONFIGS, and aclOperations describe-configs.
 		case !slices.Contains(valid, strings.ReplaceAll(strings.ToLower(c.Operation.String()), "_", "-")):
 			return nil, Usage("%v does not apply to a %v: want one of %s", c.Operation, c.ResourceType, strings.Join(valid, ", "))
 		case c.Pattern != kmsg.ACLResourcePatternTypeLiteral && c.Pattern != kmsg.ACLResourcePatternTypePrefixed:
 			return nil, Usage("--pattern %s: want literal or prefixed", f.pattern)
+		// No topic name contains '*', and it is a wildcard only as the whole name of a literal pattern.
 		case c.ResourceType == kmsg.ACLResourceTypeTopic && strings.Contains(c.Name, "*") && (c.Name != "*" || c.Pattern == kmsg.ACLResourcePatternTypePrefixed):
 			return nil, Usage("--topic %s matches no topic: use '*' alone, or --pattern prefixed without a '*'", c.Name)
 		case c.Host != "*" && addrErr != nil && rangeErr != nil:

@@ -31,12 +31,13 @@ type App struct {
 	Out, Err io.Writer
 	Getenv   func(string) string
 
+	// These fields hold the flags that ClientFlags adds, and what is derived from them.
 	brokers    []string
 	timeout    timeoutFlag
 	json       bool
-	properties []string
-	configFile string
-	config     clientConfig
+	properties []string       // -X
+	configFile string         // --command-config
+	config     clientConfig   // configFile with properties applied
 	dialer     *dialer.Dialer // nil unless the command has ClientFlags
 	lastSeed   atomic.Int32   // index in brokers of the one that responded last
 }

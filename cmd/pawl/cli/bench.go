@@ -96,6 +96,7 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 }
 
 func (a *App) runBench(ctx context.Context, f benchFlags, parts []string) error {
+	// Only the address of a responsive broker is needed; the drivers open their own connections.
 	client, seed, err := a.bootstrap(ctx)
 	if err != nil {
 		return err
@@ -148,6 +149,7 @@ func (a *App) benchTopic(ctx context.Context, f benchFlags) error {
 	}
 	return a.WithAdmin(ctx, f.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		made, err := admin.CreateTopic(ctx, int32(f.Partitions), int16(f.Replication), nil, f.Topic)
+		// The broker limits the partitions that one request may create.
 		if errors.Is(err, kerr.PolicyViolation) {
 			return load.CreateTopic(ctx, f.Config) // which adds the partitions in steps
 		}
@@ -158,6 +160,7 @@ func (a *App) benchTopic(ctx context.Context, f benchFlags) error {
 	})
 }
 
+// run runs one phase, "produce" or "consume", with the selected driver.
 func (f benchFlags) run(ctx context.Context, part string, a *App) (load.Result, error) {
 	cfg := f.Config
 	if f.driver == "raw" {
@@ -170,7 +173,7 @@ func (f benchFlags) run(ctx context.Context, part string, a *App) (load.Result, 
 		}
 		return load.Fetch(ctx, cfg)
 	}
-	opts, err := a.dialOptions(false)
+	opts, err := a.dialOptions(false) // do not abort requests to a hung broker
 	if err != nil {
 		return load.Result{}, err
 	}

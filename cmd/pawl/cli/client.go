@@ -47,8 +47,9 @@ func (a *App) ClientFlags(cmd *cobra.Command) {
 	}
 }
 
-// WithSeeds is like WithClient, but uses all bootstrap brokers as seeds and skips the
-// initial ping. A broker that has not joined a quorum does not respond to that ping.
+// WithSeeds is like WithClient, but uses all bootstrap brokers as seeds, instead of pinging them and keeping
+// the first that responds. A broker that has not joined a quorum does not respond to that ping. The client
+// identifies itself as a health check, which such a broker does serve.
 func (a *App) WithSeeds(ctx context.Context, f func(context.Context, *kgo.Client) error) error {
 	dial, err := a.dialOptions(false)
 	if err != nil {
@@ -90,6 +91,7 @@ func (a *App) WithClient(ctx context.Context, topic string, f func(context.Conte
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
+	// explain adds the location and a remedy to an error, and passes nil through.
 	return a.explain(f(ctx, client), topic)
 }
 

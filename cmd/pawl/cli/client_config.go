@@ -38,6 +38,7 @@ type clientConfig security.Properties
 // loadClientConfig reads a properties file, if one is named, and applies the -X flags.
 func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 	config := clientConfig{}
+	// librdkafka also spells this key in the plural.
 	canonical := strings.NewReplacer("sasl.mechanisms", "sasl.mechanism").Replace
 	if file != "" {
 		f, err := os.Open(file)
@@ -76,12 +77,14 @@ func (c clientConfig) bootstrapServers() (addrs []string) {
 	return addrs
 }
 
-// credentials returns nil for the parts that security.protocol does not use.
+// credentials returns the TLS configuration and the SASL mechanism, each nil if security.protocol does not
+// use it. The default mechanism is PLAIN.
 func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 	props := security.Properties{"sasl.mechanism": "PLAIN"}
 	maps.Copy(props, c)
 	tlsConfig, mechanism, err := security.Client(props)
-	// An unusable store is a failure rather than a mistake in the command line.
+	// An invalid property is a usage error, except for the ssl keys: an unusable key store or trust store is
+	// a failure rather than a mistake in the command line.
 	if bad, ok := errors.AsType[*security.KeyError](err); ok && !strings.HasPrefix(bad.Key, "ssl.") {
 		err = Usage("%v", err)
 	}
@@ -105,7 +108,7 @@ func securityAdvice(err error) string {
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "check ssl.truststore.location, and that the broker's certificate names this host"
-	case netErr != nil && netErr.Op == "remote error":
+	case netErr != nil && netErr.Op == "remote error": // how crypto/tls reports the other side's alert
 		return "the broker rejected the TLS handshake; check ssl.keystore.location"
 	case brokerErr == kerr.SaslAuthenticationFailed:
 		return "check the credentials and sasl.mechanism"

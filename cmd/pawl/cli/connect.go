@@ -84,14 +84,15 @@ type seedFailure struct {
 	err  error
 }
 
-// bootstrap returns the first bootstrap broker that responds, and a client with it as its only
-// seed. The attempts start in order and overlap, beginning with the broker that responded last.
+// bootstrap returns the first bootstrap broker that responds, and a client with it as its only seed. The
+// attempts start in order and overlap, beginning with the broker that responded to the previous call.
 func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 	dial, err := a.dialOptions(false)
 	if err != nil {
 		return nil, "", err
 	}
 	clients := make([]*kgo.Client, len(a.brokers))
+	// Close all clients but the one that is returned, whose entry is set to nil.
 	defer func() {
 		for _, client := range clients {
 			if client != nil {
@@ -104,11 +105,12 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 			return nil, "", err
 		}
 	}
-	// If no broker responds, the error is explained with the nodes' health reports. Fetching them starts
-	// shortly before the timeout, so that it barely delays the error.
+	// If no broker responds, the error is explained with the nodes' health reports. diagnose fetches them in
+	// the background after a delay, and calling diagnosis waits for them. The delay ends shortly before the
+	// timeout, so that the error is barely held up, but is at least half of the timeout.
 	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
 	diagnosis := a.diagnose(diagnosisCtx, max(a.timeout.Duration-diagnosisTime*3/4, a.timeout.Duration/2))
-	defer diagnosis()
+	defer diagnosis() // runs after stopDiagnosis, and waits for the goroutine to end
 	defer stopDiagnosis()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
@@ -118,6 +120,8 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 	}
 	attempts, first := make(chan attempt, len(clients)), int(a.lastSeed.Load())
 	var failures []seedFailure
+	// Each iteration starts the next attempt, if one is left, and waits for a result or for the time to
+	// start another. That time is shortened so that all attempts start in the first half of the timeout.
 	for started := 0; len(failures) < len(clients); {
 		var next <-chan time.Time
 		if started < len(clients) {
@@ -145,8 +149,8 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 	return nil, "", a.explainBootstrap(failures, diagnosis)
 }
 
-// connect returns a client for a command that runs long enough for a broker to hang meanwhile.
-// Its requests must be safe to repeat.
+// connect returns a client for a command that runs long enough for a broker to hang meanwhile. Requests in
+// flight to a hung broker are aborted and retried, so they must be safe to repeat.
 func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error) {
 	first, seed, err := a.bootstrap(ctx)
 	if err != nil {
@@ -200,6 +204,7 @@ func awaitController(ctx context.Context, client *kgo.Client) error {
 // awaitNodes pings the brokers that needed selects, and retries until none of them is hung.
 func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *kmsg.MetadataResponse, node int32) bool) error {
 	return retryFailover(ctx, func() error {
+		// An empty topic list, unlike a nil one, asks for no topics.
 		cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
 		if err != nil {
 			return err
@@ -213,6 +218,7 @@ func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *km
 		newRequest := func() kmsg.Request {
 			return &kmsg.ApiVersionsRequest{ClientSoftwareName: "pawl", ClientSoftwareVersion: "unknown", NodeID: -1}
 		}
+		// probe.Each sends the request to the nodes concurrently. Errors other than a hang are ignored.
 		for _, r := range probe.Each[*kmsg.ApiVersionsResponse](ctx, client, nodes, newRequest) {
 			if errors.Is(r.Err, dialer.ErrHung) {
 				return r.Err

@@ -18,13 +18,15 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
+// This file implements `pawl consume`.
+
 type consumeFlags struct {
 	partitions []int32
 	from       string
 	group      string
 	count      int64
 	untilEnd   bool
-	layout     string
+	layout     string // --format
 	isolation  string
 }
 
@@ -123,6 +125,8 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if f.readCommitted() {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
+	// remaining is empty without --until-end. With it, it has the end offset of each partition that has
+	// something to read.
 	remaining, starts, err := a.assign(ctx, topic, f, from)
 	if err != nil {
 		return err
@@ -131,11 +135,15 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		if len(remaining) == 0 {
 			return nil
 		}
-		// The last offset before the end may be a marker's.
+		// The last offset before the end may be a transaction marker, which must be delivered for the end to
+		// be noticed.
 		opts = append(opts, kgo.KeepControlRecords())
+		// Do not fetch the partitions that are absent from remaining.
 		maps.DeleteFunc(starts, func(p int32, _ kgo.Offset) bool { return remaining[p] == 0 })
 	}
 	if f.group != "" {
+		// Only the offsets of printed records are committed, and rebalances wait until printer.run allows
+		// them.
 		opts = append(opts, kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(from.Offset),
 			kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll())
 	} else {
@@ -182,7 +190,7 @@ func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from pos
 		for p, offset := range first {
 			starts[p] = kgo.NewOffset().At(offset)
 		}
-		if !f.untilEnd || from.end {
+		if !f.untilEnd || from.end { // from the end, no partition has anything to read
 			return nil
 		}
 		ends, err = set.list(ctx, latestTimestamp, f.readCommitted())
@@ -199,13 +207,15 @@ type printer struct {
 	topic   string
 	flags   consumeFlags
 	layout  format
-	ends    map[int32]int64 // partitions that have not reached their end
+	ends    map[int32]int64 // with --until-end, the end offsets of the partitions that have not reached them
 	next    map[int32]int64 // next offset to consume in each partition of ends
 	out     *bufio.Writer
 	printed int64
-	line    []byte
+	line    []byte // reused buffer for one formatted record
 }
 
+// run polls and prints until the command is done, fails or is interrupted. In a group, it commits the
+// printed records after each poll, even after an interrupt.
 func (p *printer) run(ctx context.Context) error {
 	for {
 		poll, cancel := ctx, context.CancelFunc(func() {})
@@ -250,6 +260,7 @@ func (p *printer) errIfIncomplete(why string) error {
 
 // print prints fetched records, and reports whether --count or --until-end is satisfied.
 func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
+	// run handles an interrupt and a timeout, and the client retries after a hung broker.
 	for _, e := range fetches.Errors() {
 		if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, dialer.ErrHung) {
 			return false, fmt.Errorf("partition %d: %w", e.Partition, e.Err)
@@ -257,6 +268,8 @@ func (p *printer) print(fetches kgo.Fetches) (done bool, err error) {
 	}
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		r := iter.Next()
+		// Track the partition's position, and stop it at its end. Records written after the command started
+		// and transaction markers are not printed.
 		if p.flags.untilEnd {
 			end, ok := p.ends[r.Partition]
 			if !ok {
@@ -296,8 +309,10 @@ func (p *printer) printRecord(r *kgo.Record) error {
 	return err
 }
 
-// undoOverflow restores a timestamp after the year 2262, such as one in microseconds. franz-go
-// multiplies milliseconds by 10^6 = 2^6 * 15625 modulo 2^64, which keeps their low 58 bits.
+// undoOverflow restores a timestamp after the year 2262, such as one in microseconds, and leaves others
+// unchanged. franz-go converts milliseconds to int64 nanoseconds by multiplying them by 10^6 = 2^6 * 15625
+// modulo 2^64, which keeps their low 58 bits. Multiplying by the modular inverse of 15625 and shifting right
+// by 6 recovers those bits.
 func undoOverflow(t time.Time) time.Time {
 	const inverse = 0x790fb65668c26139 // of 15625, modulo 2^64
 	return time.UnixMilli(int64(uint64(t.UnixNano())*inverse) >> 6)

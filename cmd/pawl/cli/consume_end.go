@@ -34,6 +34,7 @@ func (p *printer) poll(ctx, wait context.Context) kgo.Fetches {
 		brief, cancel := context.WithTimeout(wait, endCheckAfter)
 		fetches := p.client.PollFetches(brief)
 		cancel()
+		// Return if there are records, or an error other than the expiry of the brief wait.
 		if fetches.NumRecords() > 0 || len(fetches) > 0 && !errors.Is(fetches.Err0(), context.DeadlineExceeded) {
 			return fetches
 		}
@@ -50,10 +51,10 @@ func (p *printer) finish(partition int32) {
 	p.client.PauseFetchPartitions(map[string][]int32{p.topic: {partition}})
 }
 
-// finishEmptyTails finishes the partitions whose remaining offsets are aborted or
-// have lost their records to compaction or retention. The consumer skips such offsets
-// without reporting its position. After an error the partition is left to the next
-// call; the consumer reports the errors that last.
+// finishEmptyTails finishes the partitions whose remaining offsets are aborted or have lost their records to
+// compaction or retention. The consumer skips such offsets without reporting its position, so they are
+// fetched here directly. It stops at the first error, leaving the rest to the next call; the consumer itself
+// reports errors that persist.
 func (p *printer) finishEmptyTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 	defer cancel()
@@ -62,6 +63,7 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 		return
 	}
 	unfinished := partitionSet{client: p.client, topic: p.topic, partitions: slices.Sorted(maps.Keys(p.ends))}
+	// Retention may have moved the log start offsets past the consumer's positions.
 	starts, err := unfinished.list(ctx, earliestTimestamp, false)
 	if err != nil {
 		return
@@ -70,6 +72,8 @@ func (p *printer) finishEmptyTails(ctx context.Context) {
 		offset := max(p.next[partition], starts[partition])
 		for offset < end {
 			next, err := p.skipEmpty(ctx, topic, partition, offset)
+			// No progress means that a record may still be waiting for the consumer, so the command is not
+			// done.
 			if err != nil || next <= offset {
 				return
 			}

@@ -19,6 +19,7 @@ var errNotServed = errors.New("the request is not supported by the broker")
 
 // explainBootstrap explains why no bootstrap broker could be used. It reports the most informative kind of
 // failure, in the order of the constants below, and names only the brokers that failed in that way.
+// diagnosis waits for the nodes' health reports, which may show that there is no active controller.
 func (a *App) explainBootstrap(failures []seedFailure, diagnosis func() []NodeReport) error {
 	const rejected, disconnected, silent, unreachable = 0, 1, 2, 3
 	kind := func(f seedFailure) int {
@@ -58,16 +59,18 @@ func (a *App) explainFirstContact(where string, err error) error {
 	return a.explainAt(where, err, "")
 }
 
-// explain says where an error happened and what to do about it.
+// explain says where an error happened and what to do about it. It returns nil for nil.
 func (a *App) explain(err error, topic string) error {
 	return a.explainAt(strings.Join(a.brokers, ","), err, topic)
 }
 
-// explainAt is explain for the cluster at the addresses in where. An error that is the fault of
-// one broker names that broker instead.
+// explainAt is explain for the cluster at the addresses in where. An error that is the fault of one broker
+// names that broker instead. After a timeout it contacts the brokers, for up to diagnosisTime.
 func (a *App) explainAt(where string, err error, topic string) error {
 	var network *net.OpError
 	var broker *kerr.Error
+	// Look for the cause of a timeout: first a missing controller, according to the nodes' health reports,
+	// then brokers that have not responded to the dialer's liveness probes.
 	if isTimeout(err) || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kgo.ErrRecordTimeout) {
 		silent := a.dialer.Silent()
 		if explained := explainNoController(err, a.diagnose(context.Background(), 0)()); explained != nil {
@@ -92,6 +95,7 @@ func (a *App) explainAt(where string, err error, topic string) error {
 		return fmt.Errorf("interrupted: %w", err)
 	case securityAdvice(err) != "":
 		return fmt.Errorf("%s%w (brokers %s): %s", prefix(topic), err, where, securityAdvice(err))
+	// errors.As sets network here, for the last case as well.
 	case errors.As(err, &network) && network.Addr != nil && network.Op == "dial" && network.Timeout():
 		return a.noResponse(network.Addr.String(), err)
 	case isTimeout(err) && !timeoutElapsed(err):
@@ -130,8 +134,8 @@ func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || ok && network.Timeout()
 }
 
-// Unserved reports whether err says that a broker lacks an API, or the version of
-// it that is needed.
+// Unserved reports whether err says that a broker lacks an API, or the version of it that is needed.
+// franz-go does not export its errors for these cases, so their text is matched.
 func Unserved(err error) bool {
 	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || strings.Contains(err.Error(), "request key is unknown") ||
 		strings.Contains(err.Error(), "broker is too old"))

@@ -104,6 +104,8 @@ func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*
 	return d, err
 }
 
+// seek commits the offsets that where stands for in the partitions of set, unless dry is set, and prints the
+// old and new offsets. The group must have no members.
 func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, where position, dry bool) error {
 	admin := a.Admin(client)
 	if _, err := requireEmptyGroup(ctx, client, group); err != nil {
@@ -119,7 +121,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	}
 	offsets := kadm.Offsets{}
 	for partition, offset := range resolved {
-		offsets.AddOffset(set.topic, partition, offset, -1)
+		offsets.AddOffset(set.topic, partition, offset, -1) // -1: no leader epoch
 	}
 	if !dry {
 		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
@@ -178,6 +180,7 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group string,
 	admin := a.Admin(client)
 	commits, err := admin.FetchOffsets(ctx, group)
 	switch {
+	// A group that does not exist may also be described as Dead, without an error.
 	case errors.Is(err, kerr.GroupIDNotFound), err == nil && d.State == "Dead" && len(commits.Sorted()) == 0:
 		return errUnknownGroup(group)
 	case err != nil:

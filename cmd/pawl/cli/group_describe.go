@@ -45,8 +45,8 @@ type describedCommit struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Committed int64  `json:"committed"` // -1 if there is no committed offset
-	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"`
+	End       int64  `json:"end"`       // -1 if unknown
+	Lag       int64  `json:"lag"`       // -1 if unknown
 	Member    string `json:"member,omitempty"`
 }
 
@@ -132,6 +132,7 @@ func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, 
 	if d.State == "Dead" && len(commits) == 0 {
 		return nil, errUnknownGroup(group)
 	}
+	// Also list the partitions that are assigned to a member but have no committed offset.
 	for topic, partitions := range has {
 		for p := range partitions {
 			if _, ok := commits.Lookup(topic, p); !ok {
@@ -142,7 +143,8 @@ func describeGroup(ctx context.Context, client *kgo.Client, admin *kadm.Client, 
 	return d, errors.Join(d.addExpiry(ctx, client), d.addLag(ctx, admin, commits, has))
 }
 
-// addExpiry adds the expiry time of the committed offsets, if the broker reports it.
+// addExpiry adds the expiry time of the committed offsets, if the broker reports it. pawl does so in a
+// tagged field of the response to an OffsetFetch for all of a group's offsets.
 func (d *describedGroup) addExpiry(ctx context.Context, client *kgo.Client) error {
 	req, all := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewOffsetFetchRequestGroup()
 	all.Group = d.Group
@@ -173,6 +175,7 @@ func (d *describedGroup) addLag(ctx context.Context, admin *kadm.Client, commits
 	if err != nil {
 		return err
 	}
+	// The caller retries after a failover. Any other error for a partition only leaves its lag unknown.
 	if err := errors.Join(starts.Error(), ends.Error()); isFailover(err) {
 		return err
 	}

@@ -54,6 +54,7 @@ func (s partitionSet) list(ctx context.Context, timestamp int64, readCommitted b
 	return offsets, retryFailover(ctx, func() error { return s.listOnce(ctx, timestamp, readCommitted, offsets) })
 }
 
+// listOnce sends one round of ListOffsets, adds the results to offsets and returns the first error.
 func (s partitionSet) listOnce(ctx context.Context, timestamp int64, readCommitted bool, offsets map[int32]int64) (err error) {
 	req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
 	if readCommitted {
@@ -84,9 +85,10 @@ func (s partitionSet) listOnce(ctx context.Context, timestamp int64, readCommitt
 	return err
 }
 
-// resolve returns the offset that a position means in each partition. An absolute offset is clamped to the
-// partition's range, because a consumer silently resets an invalid one. It is an error if the offset is
-// past the end of a partition that the user listed, or past the ends of all partitions.
+// resolve returns the offset that a position means in each partition. A position is the start, the end, a
+// time (millis is not negative) or an absolute offset. An absolute offset is clamped to the partition's
+// range, because a consumer silently resets an invalid one. It is an error if the offset is past the end of
+// a partition that the user listed, or past the ends of all partitions.
 func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64, error) {
 	if at.end {
 		return s.list(ctx, latestTimestamp, false)
@@ -96,7 +98,7 @@ func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64
 		timestamp = at.millis
 	}
 	wanted, absolute := at.absolute()
-	if !absolute && at.millis < 0 {
+	if !absolute && at.millis < 0 { // the start
 		return s.list(ctx, timestamp, false)
 	}
 	// A partition with no record at or after the timestamp starts at its end. Read the ends first, so that
@@ -105,10 +107,12 @@ func (s partitionSet) resolve(ctx context.Context, at position) (map[int32]int64
 	if err != nil {
 		return nil, err
 	}
+	// For an absolute position, these are the log start offsets.
 	offsets, err := s.list(ctx, timestamp, false)
 	if err != nil {
 		return nil, err
 	}
+	// An offset past the highest end offset is past the ends of all partitions.
 	longest := slices.MaxFunc(s.partitions, func(p, q int32) int { return cmp.Compare(ends[p], ends[q]) })
 	for _, p := range s.partitions {
 		switch {

@@ -25,7 +25,7 @@ type produceFlags struct {
 	file              string
 	partition         int32
 	headers           []string
-	raw               bool
+	raw               bool // split at LF only, without any text conversion
 	whole             bool // the input is one record
 	records           bool // every line is a record in JSON
 	exported          bool // lines exported by pawl consume --json or pawl dump --records are parsed as records
@@ -33,12 +33,14 @@ type produceFlags struct {
 
 func (f produceFlags) fromFile() bool { return f.file != "" && f.file != "-" }
 
-// mayBeJSON reports whether a line with this start can be a record in JSON.
+// mayBeJSON reports whether a line with this start can be a record in JSON: any line with --records, and
+// with --json one that begins an object, unless lines are split into key and value.
 func (f produceFlags) mayBeJSON(start []byte) bool {
 	return f.records || f.exported && f.separator == "" && bytes.HasPrefix(bytes.TrimSpace(start), []byte("{"))
 }
 
-// isJSON reports whether a line is a record in JSON.
+// isJSON reports whether a line is a record in JSON. Without --records, it must have the pawl_record field
+// that marks exported records, so that a value that happens to be JSON is produced unchanged.
 func (f produceFlags) isJSON(line []byte) bool {
 	return f.records || f.mayBeJSON(line) && recordjson.Tagged(line)
 }
@@ -111,6 +113,7 @@ func parseAcks(s string) (int16, error) {
 	return 0, Usage("--acks %s: want 0, 1 or all", s)
 }
 
+// options validates the flags and returns the client options that they select.
 func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	codec, ok := codecs[f.compression]
 	if !ok {
@@ -192,6 +195,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return p.send(ctx, r)
 	})
 	flushErr := p.flush(ctx)
+	// A failed record comes first, because it also ends the reading and is explained in more detail.
 	if err := cmp.Or(p.failure(ctx), readErr, flushErr); err != nil {
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}

@@ -19,7 +19,7 @@ const jsonExpansion = 6
 type lineReader struct {
 	in             *bufio.Reader
 	flags          produceFlags
-	maxRecordBytes func() int // the record size limit; never less than maxBatchBytes
+	maxRecordBytes func() int // the record size limit; never less than the constant maxBatchBytes
 	skipBlank      bool
 	checkUTF8      bool
 
@@ -30,7 +30,7 @@ type lineReader struct {
 func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lineReader {
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
 	if !f.raw && !f.whole {
-		in = textfile.NewReader(in)
+		in = textfile.NewReader(in) // normalizes the encoding and the line endings
 		r.skipBlank, r.checkUTF8 = f.fromFile() || f.separator != "" || f.records, f.fromFile()
 	}
 	r.in = bufio.NewReaderSize(in, 64<<10)
@@ -41,6 +41,8 @@ func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lin
 // With --whole, the input is the only line.
 func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	if r.flags.whole {
+		// Read in two steps, so that the topic's limit is looked up only for input above maxBatchBytes. Each
+		// step reads one byte more than its limit, to detect that the input exceeds it.
 		all, err := io.ReadAll(io.LimitReader(r.in, maxBatchBytes+1))
 		if err == nil && len(all) > maxBatchBytes {
 			var rest []byte
@@ -57,6 +59,7 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	}
 	for number, last := int64(1), false; !last; number++ {
 		line, err := r.readLine()
+		// A last line without a newline arrives together with io.EOF, and is still a record.
 		switch last = err == io.EOF; {
 		case last && len(line) == 0:
 			return nil
@@ -77,9 +80,11 @@ func (r *lineReader) each(f func(line []byte, number int64) error) error {
 	return nil
 }
 
-// readLine returns the next line without its newline. A JSON record may exceed the record size limit,
-// since escaping expands it.
+// readLine returns the next line without its newline, with io.EOF if the input ends there. A JSON record may
+// exceed the record size limit, since escaping expands it.
 func (r *lineReader) readLine() (line []byte, err error) {
+	// Read one buffer at a time, while the line is within the limit or could be JSON that decodes to a
+	// record within it. A complete line above the limit is accepted only if it is indeed a JSON record.
 	for r.fits(len(line)) || r.flags.mayBeJSON(line) && r.fits(len(line)/jsonExpansion) {
 		part, err := r.in.ReadSlice('\n')
 		if line = append(line, part...); err != bufio.ErrBufferFull {

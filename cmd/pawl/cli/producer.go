@@ -43,11 +43,13 @@ type produced struct {
 	failedRecord *kgo.Record
 }
 
+// span is an inclusive range of offsets.
 type span struct {
 	First int64 `json:"first"`
 	Last  int64 `json:"last"`
 }
 
+// acknowledge records the outcome of one record. franz-go calls it from its own goroutines.
 func (p *produced) acknowledge(r *kgo.Record, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -78,14 +80,15 @@ func (p *produced) err() error {
 	return p.failed
 }
 
-// A producer sends records to one topic, in order. Some records need a client with other
-// options; only one client at a time has records in flight.
+// A producer sends records to one topic, in order. franz-go fixes a client's batch size and timeout when it
+// is created, so the producer has a client for each sendMode and batch size. To keep the order, only one of
+// them at a time has records in flight.
 type producer struct {
 	app     *App
-	admin   *kgo.Client
-	opts    []kgo.Opt
+	admin   *kgo.Client // for metadata and configuration lookups
+	opts    []kgo.Opt   // shared by all entries of clients
 	clients map[clientKey]*kgo.Client
-	current *kgo.Client // nil before the first record
+	current *kgo.Client // the client that may have records in flight; nil before the first record
 	// maxMessageBytes is the topic's max.message.bytes, or its default until limitLoaded.
 	maxMessageBytes int
 	limitLoaded     bool
@@ -103,6 +106,7 @@ type clientKey struct {
 type sendMode int
 
 const (
+	// sendPlain batches records, and relies on franz-go's delivery timeout.
 	sendPlain sendMode = iota
 	// sendDated is for records with explicit timestamps. Each gets its own timeout, because franz-go
 	// measures its delivery timeout from the record's timestamp.
@@ -141,6 +145,7 @@ func mayDescribeConfigs(ctx context.Context, client *kgo.Client, topic string) b
 	return operations == math.MinInt32 || operations&(1<<kmsg.ACLOperationDescribeConfigs) != 0 // MinInt32 is unknown
 }
 
+// maxMessageBytes returns a topic's max.message.bytes, or its default if that cannot be read.
 func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic string) int {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
 	defer cancel()
@@ -172,6 +177,7 @@ func (p *producer) maxRecordBytes(ctx context.Context) int {
 	return min(max(p.maxMessageBytes, maxBatchBytes), maxFrameBytes)
 }
 
+// batchBytes returns the size limit of a batch of several records.
 func (p *producer) batchBytes() int {
 	return min(max(p.maxMessageBytes, minBatchBytes), maxBatchBytes)
 }
@@ -188,12 +194,16 @@ func batchBytesOf(r *kgo.Record) int {
 
 // send produces a record asynchronously. It returns an error once any record has failed.
 func (p *producer) send(ctx context.Context, r *kgo.Record) error {
+	// The batch limit is never below minBatchBytes, so the topic's limit does not matter until more than
+	// that has been sent. A short input thus avoids the lookup.
 	if !p.limitLoaded {
 		if p.sentBytes += batchBytesOf(r); p.sentBytes > minBatchBytes {
 			p.loadLimit(ctx)
 		}
 	}
 	mode := sendPlain
+	// Once one record has had a timestamp, later ones stay in sendDated, since each change of client waits
+	// for a flush.
 	if p.dated = p.dated || !r.Timestamp.IsZero(); batchBytesOf(r) > p.batchBytes() {
 		mode = sendAlone
 	} else if p.dated {
@@ -203,6 +213,7 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 	if err != nil {
 		return err
 	}
+	// Wait for all earlier records before changing clients, and before a record that needs its own batch.
 	if client != p.current || mode == sendAlone {
 		if err := errors.Join(p.flush(ctx), p.result.err()); err != nil {
 			return err
@@ -223,6 +234,7 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 	return errors.Join(p.result.err(), ctx.Err())
 }
 
+// client returns the client for a mode and the current batch limit, and connects it on first use.
 func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Client, err error) {
 	key := clientKey{mode, p.batchBytes()}
 	if client = p.clients[key]; client != nil {
@@ -263,10 +275,12 @@ func (p *producer) failure(ctx context.Context) error {
 	if errors.Is(err, kerr.MessageTooLarge) {
 		p.loadLimit(ctx)
 	}
+	// The suggested limit has a margin of 1%.
 	if size := batchBytesOf(r); errors.Is(err, kerr.MessageTooLarge) && size > p.maxMessageBytes {
 		return fmt.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: pawl topic config %[1]s --set max.message.bytes=%[4]d",
 			topic, size, kerr.MessageTooLarge.Message, min(size+size/100, math.MaxInt32))
 	}
+	// Look for a full disk in the ISR, then for a health problem that a replica reports for the partition.
 	if errors.Is(err, kgo.ErrRecordTimeout) || errors.Is(err, kerr.KafkaStorageError) {
 		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 		defer cancel()

@@ -51,6 +51,7 @@ func (e quotaEntity) String() string {
 	return strings.Join(parts, ",")
 }
 
+// parseQuotaEntity returns the entity that --user, --client-id and their --default forms select.
 func parseQuotaEntity(cmd *cobra.Command, required bool) (quotaEntity, error) {
 	entity := quotaEntity{}
 	for _, kind := range quotaEntityTypes {
@@ -61,7 +62,7 @@ func parseQuotaEntity(cmd *cobra.Command, required bool) (quotaEntity, error) {
 		case named.Changed && named.Value.String() == "":
 			return nil, Usage("--%s is empty", kind)
 		case named.Changed || isDefault:
-			entity[kind] = nilIfEmpty(named.Value.String())
+			entity[kind] = nilIfEmpty(named.Value.String()) // nil for the default entity
 		}
 	}
 	if required && len(entity) == 0 {
@@ -123,7 +124,7 @@ func quotaSet(a *App) *cobra.Command {
 					return err
 				}
 				value, err := strconv.ParseFloat(text, 64)
-				if err != nil || !(value > 0) || math.IsInf(value, 0) {
+				if err != nil || !(value > 0) || math.IsInf(value, 0) { // the negation also rejects NaN
 					return Usage("%s: want a positive number", arg)
 				}
 				quotas = append(quotas, quota{entity, key, value})
@@ -184,8 +185,8 @@ func quotaDelete(a *App) *cobra.Command {
 	}
 }
 
-// describeQuotas returns the quotas of the entity and, unless strict, those of the
-// entities that have further components.
+// describeQuotas returns the quotas of the entity. Unless strict, it includes the entities that have further
+// components, such as user=alice,client-id=app for user=alice.
 func describeQuotas(ctx context.Context, client *kgo.Client, entity quotaEntity, strict bool) ([]quota, error) {
 	req := kmsg.DescribeClientQuotasRequest{Strict: strict}
 	for kind, name := range entity {

@@ -32,6 +32,7 @@ type NodeReport struct {
 // Survey asks the node at each address for its health, concurrently and within a few seconds.
 // A node responds even without a controller.
 func (a *App) Survey(ctx context.Context, addresses []string) []NodeReport {
+	// The limit is short by default. An explicit --timeout can raise it, up to defaultTimeout.
 	limit := min(a.timeout.Duration, probe.Timeout)
 	if a.timeout.given {
 		limit = min(a.timeout.Duration, defaultTimeout)
@@ -48,8 +49,10 @@ func (a *App) Survey(ctx context.Context, addresses []string) []NodeReport {
 	return reports
 }
 
+// healthClient marks a client as a health check, which a node serves even if it cannot finish starting.
 func healthClient() kgo.Opt { return kgo.SoftwareNameAndVersion(health.ClientSoftware, "1") }
 
+// fillReport sets r.Status and r.ClusterID from the node at r.Address.
 func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	// The App's dialer would make a hung node look like one that is down.
 	opts, tlsConfig, err := a.config.options()
@@ -65,6 +68,7 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	}
 	defer client.Close()
 	node := client.SeedBrokers()[0]
+	// The health request and the status travel in a DescribeLogDirs request and its response.
 	resp, err := node.Request(ctx, health.NewRequest())
 	if err != nil {
 		return err
@@ -73,6 +77,7 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	if err := kerr.ErrorForCode(dirs.ErrorCode); err != nil {
 		return err
 	}
+	// A node without a controller may not respond to Metadata, so it is not asked for the cluster id.
 	if r.Status, err = health.StatusOf(dirs); err != nil || r.Status != nil && r.Status.Controller < 0 {
 		return err
 	}
@@ -85,7 +90,8 @@ func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 // diagnosisTime limits the survey that explains a timeout, which a hung node would prolong.
 const diagnosisTime = time.Second
 
-// diagnose surveys the bootstrap brokers after delay, unless ctx ends first. wait returns the reports.
+// diagnose surveys the bootstrap brokers in the background after delay. wait blocks until the reports are
+// ready and returns them, or nil if ctx ended during the delay. It may be called more than once.
 func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []NodeReport) {
 	reports := make(chan []NodeReport, 1)
 	go func() {
@@ -101,8 +107,8 @@ func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []
 	return sync.OnceValue(func() []NodeReport { return <-reports })
 }
 
-// explainNoController returns an error that names the missing controller if that is why a request
-// timed out, and otherwise nil.
+// explainNoController explains the timeout err with a missing controller if every node that returned a
+// status reports that problem. Otherwise, or if no node returned one, it returns nil.
 func explainNoController(err error, reports []NodeReport) error {
 	var best *health.Status
 	var problem health.Problem

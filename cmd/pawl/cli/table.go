@@ -62,8 +62,9 @@ Benchmarks:
 	return cmd
 }
 
-// benchmarkSystems returns the command lines that start this executable as pawl and as the null broker.
-// options are extra arguments for pawl serve.
+// benchmarkSystems returns the command lines that start this executable as pawl and as the null broker. Each
+// Command starts node i of a cluster, and places has the directory and addresses of every node. options are
+// extra arguments for pawl serve.
 func benchmarkSystems(options []string) (contest.Systems, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -111,6 +112,8 @@ func clusterOf(places []contest.Place) string {
 	return strings.Join(all, ",")
 }
 
+// benchmarkNames lists the benchmarks, which package contest calls goals. It runs none of them, so
+// placeholder systems suffice.
 func benchmarkNames() (names []string) {
 	placeholders := contest.Systems{
 		Pawl: func(int) contest.System { return contest.System{} },

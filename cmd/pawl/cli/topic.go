@@ -405,6 +405,7 @@ func (a *App) topicConfig() *cobra.Command {
 	return cmd
 }
 
+// alterations turns the arguments of --set and --unset into configuration changes.
 func alterations(set, unset []string) (alter []kadm.AlterConfig, err error) {
 	values, err := pairs("--set", set)
 	if err != nil {
@@ -459,11 +460,14 @@ func (a *App) topicTrim() *cobra.Command {
 				return Usage("--partition and --before are required and must not be negative")
 			}
 			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
+				// Measure the replicas first, so that sizes.Freed can report the disk space that the trim
+				// frees.
 				sizes := probe.MeasureReplicas(ctx, admin, args[0], partition)
 				offsets := kadm.Offsets{}
-				offsets.AddOffset(args[0], partition, before, -1)
+				offsets.AddOffset(args[0], partition, before, -1) // -1: no leader epoch
 				var responses kadm.DeleteRecordsResponses
 				err := retryFailover(ctx, func() (err error) {
+					// A change of leader appears as the partition's error. Return it so that it is retried.
 					if responses, err = admin.DeleteRecords(ctx, offsets); err == nil && isFailover(responses.Error()) {
 						return responses.Error()
 					}

@@ -61,6 +61,8 @@ func findHanging(ctx context.Context, client *kgo.Client, partitions kadm.Topics
 	return found, err
 }
 
+// printHanging lists the hanging transactions of a topic, or of all if topic is empty. It returns an error
+// if there are any, so that the command exits with 1.
 func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string) error {
 	var names []string
 	if topic != "" {
@@ -145,7 +147,9 @@ func abortOngoing(ctx context.Context, a *App, client *kgo.Client, id string) er
 	})
 }
 
-// fenceProducer starts a new producer epoch and waits until the markers are written.
+// fenceProducer starts a new producer epoch with InitProducerId, which makes the coordinator abort the open
+// transaction. The coordinator returns CONCURRENT_TRANSACTIONS until the abort markers are written, so the
+// request is repeated until then.
 func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &txn.ID, txn.TimeoutMillis

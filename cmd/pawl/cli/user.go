@@ -107,6 +107,8 @@ func parseMechanisms(name string) ([]kadm.ScramMechanism, error) {
 	return nil, Usage("--mechanism %s: want SCRAM-SHA-256 or SCRAM-SHA-512", name)
 }
 
+// userUpsert returns `pawl user create` or `pawl user update`, according to verb. Both send the same
+// request, and differ only in whether the user must already exist.
 func userUpsert(a *App, verb, short string) *cobra.Command {
 	var mechanism string
 	var iterations int32
@@ -160,6 +162,7 @@ func readPassword(a *App) (password string, err error) {
 	if terminal.Is(a.In) {
 		password, err = promptPassword(a.In.(*os.File), a.Err)
 	} else {
+		// The two extra bytes leave room for a line ending, and reveal a password that is too long.
 		password, err = bufio.NewReader(io.LimitReader(textfile.NewReader(a.In), maxPasswordBytes+2)).ReadString('\n')
 		password = strings.TrimRight(password, "\r\n")
 	}

@@ -59,7 +59,7 @@ func printAlerts(w io.Writer, s *health.Status) {
 	} else {
 		cli.Row(w, "ALERT", "RESOURCE", "STATE", "SEVERITY", "AGE", "DETAIL")
 	}
-	var firing []problem
+	var firing []problem // neither silenced nor inhibited; their causes and next steps are printed
 	for _, a := range s.Alerts {
 		detail := a.Text
 		switch {
@@ -70,6 +70,7 @@ func printAlerts(w io.Writer, s *health.Status) {
 		case a.State == health.Firing:
 			firing = append(firing, a.Problem)
 		}
+		// The age counts from the alert's start or, once it is resolved, from its end.
 		cli.Row(w, a.Kind, a.Name(), a.State, a.Severity, millis(s.At-max(a.StartsAt, a.EndsAt)).Round(time.Second), detail)
 	}
 	printAdvice(w, firing)
@@ -82,6 +83,7 @@ func printAlerts(w io.Writer, s *health.Status) {
 	}
 }
 
+// millis converts milliseconds to a duration, treating a negative number as 0.
 func millis(n int64) time.Duration { return time.Duration(max(n, 0)) * time.Millisecond }
 
 // clusterList returns the entries of a cluster-wide list setting.

@@ -66,6 +66,8 @@ func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now tim
 	}
 	starts := s.listOffsets(ctx, client, func(string) int64 { return earliestOffset })
 	ends := s.listOffsets(ctx, client, func(string) int64 { return latestOffset })
+	// retained has the offset of each partition's first record within retention.ms. If retention is
+	// unlimited or reaches back before 1970, that is the log start offset.
 	retained := s.listOffsets(ctx, client, func(topic string) int64 {
 		if millis := policies[topic].RetentionMillis; millis != unlimited && millis <= now.UnixMilli() {
 			return now.UnixMilli() - millis
@@ -91,6 +93,7 @@ func (s *state) estimateCleanup(ctx context.Context, client *kgo.Client, now tim
 		if e.RetentionBytes != unlimited {
 			e.ExcessBytes = max(e.Bytes-e.RetentionBytes, 0)
 		}
+		// List only the partitions that may lose something.
 		if e.Unknown || e.ExpiredRecords > 0 || e.ExcessBytes > 0 || e.Compact && e.Records > 0 {
 			estimates = append(estimates, e)
 		}
@@ -132,7 +135,8 @@ func (s *state) cleanupPolicies(ctx context.Context, client *kgo.Client) (map[st
 	return policies, nil
 }
 
-// tighten makes the policy at least as strict as a described configuration.
+// tighten makes the policy at least as strict as a described configuration. The retention limits count only
+// if cleanup.policy includes delete, and a negative one means unlimited.
 func (p *cleanupPolicy) tighten(topic kmsg.DescribeConfigsResponseResource) error {
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
 		return err
@@ -173,6 +177,7 @@ func (s *state) logSizes(ctx context.Context, client *kgo.Client) (map[topicPart
 		for _, dir := range r.Response.Dirs {
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {
+					// A future replica is the incomplete copy of a move between data directories.
 					if key := (topicPartition{t.Topic, p.Partition}); !p.IsFuture {
 						sizes[key] = max(sizes[key], p.Size)
 					}
@@ -191,6 +196,7 @@ func (s *state) listOffsets(ctx context.Context, client *kgo.Client, timestamp f
 		if p.Leader < 0 {
 			continue
 		}
+		// s.partitions is sorted by topic, so the partitions of a topic are adjacent.
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
 		}

@@ -133,6 +133,7 @@ func showConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope confi
 func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) ([]configLine, error) {
 	if scope != wholeCluster { // only the node knows its configuration file
 		var s state
+		// List the brokers, to check that the node is able to respond.
 		if err := s.describe(ctx, client); err != nil {
 			return nil, err
 		}
@@ -185,8 +186,9 @@ func changeConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope con
 	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of %v\n", scope) })
 }
 
-// checkDeletable rejects a misspelled or static key, whose deletion a broker would ignore.
-// A key that is set passes, since the cluster may be newer than this program.
+// checkDeletable rejects a misspelled or static key, whose deletion a broker would ignore. A key passes if
+// this program knows it as a dynamic setting. It also passes if it has a dynamic value in the scope, since
+// the cluster may be newer than this program.
 func checkDeletable(ctx context.Context, client *kgo.Client, scope configScope, key string) error {
 	for _, d := range metadata.BrokerConfigs() {
 		if d.Name == key && !d.ReadOnly {

@@ -99,9 +99,10 @@ func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics
 	return lines, failed
 }
 
-// markMetadataOnly sets MetadataOnly, for the nodes whose configuration the user may read. A node
-// lists such a directory first, in addition to its log.dirs. They are counted, because the
-// configured paths may be relative.
+// markMetadataOnly sets MetadataOnly, for the nodes whose configuration the user may read. A node lists such
+// a directory first, in addition to its log.dirs. It is therefore recognized by the node listing one
+// directory more than log.dirs has. The paths cannot be compared, because the configured ones may be
+// relative.
 func markMetadataOnly(ctx context.Context, admin *kadm.Client, lines []dirLine) {
 	listed, first := map[int32]int{}, map[int32]*dirLine{}
 	for i, l := range lines {

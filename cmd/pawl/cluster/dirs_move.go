@@ -46,6 +46,7 @@ for completion. If it is interrupted, the move continues; see pawl cluster dirs.
 			switch {
 			case err != nil || partition < 0:
 				return cli.Usage("PARTITION %s: want a number", args[1])
+			// Exactly one of --to and --cancel must be given.
 			case (m.To == "") != cancel:
 				return cli.Usage("want either --to or --cancel")
 			case m.Node < 0:
@@ -81,7 +82,8 @@ for completion. If it is interrupted, the move continues; see pawl cluster dirs.
 
 func (m *dirMove) name() string { return name(m.Topic, m.Partition) }
 
-// begin fills in the node and the present directory, and asks the node for the move.
+// begin fills in the node and the present directory, and asks the node for the move. An empty m.To means
+// --cancel, which is requested as a move to the directory that the replica is already in.
 func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
 	if err := m.findNode(ctx, kadm.NewClient(client)); err != nil {
 		return err
@@ -93,6 +95,8 @@ func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
 	var paths []string
 	moving := false
 	for _, l := range lines {
+		// lines has every directory of the node, but only this partition's replicas. Collect the paths,
+		// whether a move is in progress, and the directory that holds the replica.
 		if paths, moving = append(paths, l.Dir), moving || len(l.Incoming) > 0; len(l.Replicas) > 0 {
 			m.From, m.bytes = l.Dir, l.Replicas[0].Bytes
 		}
@@ -104,6 +108,7 @@ func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
 		return fmt.Errorf("%s: nothing to cancel on node %d", m.name(), m.Node)
 	case m.To == "":
 		m.To = m.From
+	// Accept another spelling of a listed path, such as one with a trailing slash.
 	case !slices.Contains(paths, m.To):
 		m.To = path.Clean(m.To)
 	}
@@ -112,6 +117,7 @@ func (m *dirMove) begin(ctx context.Context, client *kgo.Client) error {
 		markMetadataOnly(ctx, kadm.NewClient(client), lines)
 		return m.notInLogDirs(lines)
 	}
+	// If the node lists the directory but rejects it as unknown, it is its metadata.log.dir.
 	if err := m.request(ctx, client); errors.Is(err, kerr.LogDirNotFound) {
 		lines[i].MetadataOnly = true
 		return fmt.Errorf("%w; it is only for the metadata log", m.notInLogDirs(lines))
@@ -192,6 +198,7 @@ func (m *dirMove) await(ctx context.Context, a *cli.App) error {
 		described, err := admin.DescribeBrokerLogDirs(ctx, m.Node, set)
 		moving := false
 		described.EachPartition(func(p kadm.DescribedLogDirPartition) {
+			// The future replica is the copy in the target directory, and exists only during the move.
 			if !p.IsFuture {
 				arrived = p.Dir == m.To
 				return

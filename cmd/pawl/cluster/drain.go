@@ -38,6 +38,8 @@ many racks. Before pawl cluster upgrade, it drains one node at a time without th
 				}
 				req.Nodes = append(req.Nodes, metadata.NodeID(node))
 			}
+			// The controller plans the moves. If the cluster is too old for that, the command plans them
+			// itself.
 			err := rebalance.Run(cmd.Context(), a, req, !noWait)
 			if errors.Is(err, rebalance.ErrUnsupported) && len(req.Nodes) == 1 {
 				return drainByReassignment(cmd.Context(), a, int32(req.Nodes[0]), req.DryRun, noWait)
@@ -78,6 +80,7 @@ func cordonCommand(a *cli.App, verb, short string, cordoned bool) *cobra.Command
 	}
 }
 
+// setCordon sets or deletes a node's cordoned.log.dirs, where "*" stands for all directories (KIP-1066).
 func setCordon(ctx context.Context, a *cli.App, node int32, cordoned bool) error {
 	change := configChange{Name: metadata.CordonConfig, Op: kmsg.IncrementalAlterConfigOpDelete}
 	if cordoned {

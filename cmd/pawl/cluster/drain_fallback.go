@@ -26,6 +26,7 @@ func drainByReassignment(ctx context.Context, a *cli.App, n int32, dryRun, noWai
 	switch {
 	case err != nil:
 		return err
+	// Only print the plan. The result counts as done if there is nothing to move.
 	case len(plan) == 0 || dryRun:
 		return a.Print(reassignResult{append([]reassignment{}, plan...), len(plan) == 0}, func(w io.Writer) {
 			if len(plan) == 0 {
@@ -52,10 +53,11 @@ func (s *state) planDrain(node int32) (plan []reassignment, err error) {
 			has[r]++
 		}
 	}
-	var stuck []string
+	var stuck []string // partitions for which no other node is available
 	for i := range s.partitions {
 		p := &s.partitions[i]
 		at := slices.Index(p.Replicas, node)
+		// Skip a partition that has no replica on the node, or whose ongoing reassignment removes it.
 		if at < 0 || slices.Contains(s.moving[p.Topic][p.Partition].RemovingReplicas, node) {
 			continue
 		}

@@ -64,6 +64,7 @@ settles a replica-diverged problem of pawl cluster health.`,
 			case chosen && replica < 0:
 				return cli.Usage("--replica %d: want a node id", replica)
 			case chosen:
+				// Kafka's ElectLeaders cannot name a replica, so pawl carries it in a tagged field.
 				wire.SetTag(&req.UnknownTags, wire.TagReplica, int64(replica))
 			}
 			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {

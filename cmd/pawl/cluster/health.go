@@ -27,9 +27,9 @@ type healthReport struct {
 	Healthy  bool      `json:"healthy"`
 	Problems []problem `json:"problems"`
 	Notices  []problem `json:"notices"`
-	Omitted  int       `json:"omitted,omitempty"`
+	Omitted  int       `json:"omitted,omitempty"` // problems and notices beyond the status's size limits
 
-	brokers, partitions int
+	brokers, partitions int // counts, for the text output
 }
 
 func healthCommand(a *cli.App) *cobra.Command {
@@ -57,23 +57,27 @@ One responsive broker in --brokers is enough, even without a quorum.`,
 	}
 }
 
+// checkHealth builds the report from the status that the brokers' health monitors provide, if possible.
 func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthReport, error) {
 	status, err := fetchStatus(ctx, client)
 	if err != nil {
 		return nil, err
 	}
-	// Derive the report from Kafka's APIs if the brokers have no monitor, or if the status lacks the
-	// other nodes' reports. Without a controller those APIs reveal even less, so the status is used then.
+	// Derive the report from Kafka's APIs if the brokers have no monitor, or if the status of a cluster with
+	// several nodes lacks the other nodes' reports. Without a controller those APIs reveal even less, so the
+	// status is used then.
 	if status == nil || status.Partial && len(status.Nodes) > 1 && status.Controller >= 0 {
 		return deriveHealth(ctx, client, a.Admin(client))
 	}
 	r := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
+	// s holds only the brokers, so that featureLevels can ask those that are reachable.
 	var s state
 	for _, n := range status.Nodes {
 		if !n.ControllerOnly {
 			s.brokers = append(s.brokers, broker{id: n.ID, fenced: n.Fenced || !n.Reachable})
 		}
 	}
+	// Add a notice if the brokers support a higher feature level than the cluster has finalized.
 	if r.brokers = len(s.brokers); status.Controller >= 0 {
 		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
 		r.Notices = append(r.Notices, s.featureLevels(ctx, client).notices(severalDirs)...)

@@ -71,6 +71,7 @@ func (s *state) describeNoController(now time.Time) string {
 	if s.quorum != nil {
 		var silent int
 		for _, m := range s.quorum.voters {
+			// silence describes an unreachable voter, and returns "" for any other.
 			if s.quorum.silence(m, now) != "" {
 				silent++
 			}
@@ -83,6 +84,7 @@ func (s *state) describeNoController(now time.Time) string {
 
 // problems returns the cluster's problems, most severe first. least has the topics' min.insync.replicas.
 func (s *state) problems(least map[string]int, now time.Time) (found []problem) {
+	// No controller is known, or the metadata quorum has no leader.
 	if s.controller < 0 || s.leaderless() {
 		found = append(found, problem{Kind: health.NoController, Text: s.describeNoController(now)})
 	}
@@ -99,6 +101,8 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 		}
 	}
 	for i := range s.partitions {
+		// The effective min ISR is capped by s.want: the partition's replica count, without the replicas
+		// that a reassignment is adding.
 		if p := &s.partitions[i]; p.Leader >= 0 && len(p.ISR) < min(least[p.Topic], s.want(p)) {
 			about(health.UnderMinISR, p, fmt.Sprintf("%d in sync (%s), acks=all needs %d: produce requests are rejected", len(p.ISR), list(p.ISR), least[p.Topic]))
 		}
@@ -122,6 +126,7 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 		}
 	}
 	for i := range s.partitions {
+		// Replicas that a reassignment is adding are not expected to be in sync yet.
 		if p := &s.partitions[i]; p.Leader >= 0 && s.lagging(p) {
 			var missing []int32
 			for _, r := range p.Replicas {
