@@ -24,8 +24,8 @@ type coordinators struct {
 	list   []*hostedCoordinator
 	groups *coordinator.Coordinator // the public view of the group coordinator
 
-	appends    map[uint64]func(error) // in flight, by id
-	lastAppend uint64
+	appends    map[uint64]func(error) // the completion callbacks of the appends in flight, by id
+	lastAppend uint64                 // the id of the latest append
 }
 
 // hostedCoordinator is one coordinator and its pending output.
@@ -48,7 +48,8 @@ func (cs *coordinators) init(n *Node) {
 	}
 }
 
-// id makes a sequence number of the i-th coordinator unique on the node.
+// id combines the index i of a coordinator in list with one of its sequence numbers into an id that is
+// unique on the node. Reads, loads and calls carry it, so that owner can route their results back.
 func (cs *coordinators) id(i int, seq uint64) uint64 { return seq*uint64(len(cs.list)) + uint64(i) }
 
 // owner is the inverse of id.
@@ -136,6 +137,8 @@ func (cs *coordinators) flush() (busy bool) {
 			read := partition.LocalRead{ID: cs.id(i, r.Seq), Topic: c.Topic(), Partition: r.Index, Epoch: r.Epoch, From: r.From, MaxBytes: int64(r.MaxBytes)}
 			n.table.ReadLocal(read, n.moment(), &n.out)
 		}
+		// Ask for proof that this node still leads these partitions. Without a lease, the coordinator holds
+		// its responses until takeResults delivers that proof.
 		for _, index := range out.Confirm {
 			n.table.Confirm(c.Topic(), index, n.moment(), &n.out)
 		}

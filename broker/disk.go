@@ -14,9 +14,10 @@ import (
 
 // This file submits disk jobs to the data directories and dispatches their results.
 
-// submit hands the partition table's jobs to their directories. A follower produces appends and log
-// start changes (job.RaiseStart) in alternation. Within such a run, submit sends all appends first, so
-// that each kind of job can share one sync.
+// submit hands the partition table's jobs to their directories; job.Unwrap separates a job from the index
+// of its directory. A follower produces appends and log start changes (job.RaiseStart) in alternation.
+// Within such a run, submit sends all appends first, so that each kind of job can share one sync. Any other
+// job ends the run.
 func (n *Node) submit(jobs []job.Job) {
 	var raises []job.Job
 	submitRaises := func() {
@@ -46,6 +47,8 @@ func (n *Node) submit(jobs []job.Job) {
 // retried.
 func (n *Node) jobDone(res job.Result) {
 	d := n.dirs.All[res.Dir]
+	// The directory sees every result first. The advise functions add the operator's next step to the
+	// error. failDir may stop the node.
 	if d.Done(&res); res.Fatal() && d.Online() {
 		if n.failDir(d, fmt.Errorf("%v: %w", res.Job, adviseMetadataLoss(adviseSalvage(res, d.Path)))); n.phase == stopped {
 			return
@@ -53,12 +56,15 @@ func (n *Node) jobDone(res job.Result) {
 	}
 	switch j := res.Job.(type) {
 	case job.Recover:
+		// Keep the result. Startup continues in n.recover once all directories have reported.
 		if n.recoveries[res.Dir] = res.Recovered; n.arrived(res.Dir) {
 			n.recover()
 		}
 	case job.Load:
 		n.cluster.coordinators.loadDone(res)
 	case job.SaveQuorum:
+		// A write to the metadata log. If it was the one with which the node leaves a superseded quorum,
+		// leftQuorum stops the node. Any other result goes to the quorum.
 		if !n.leftQuorum(j, res.Err) {
 			n.quorumSaved(res.Err)
 		}
@@ -69,18 +75,21 @@ func (n *Node) jobDone(res job.Result) {
 		if n.arrived(res.Dir) {
 			n.stop(nil)
 		}
-	// A measurement of free space. New replicas may have been waiting for a directory's first one.
 	case job.Space:
-		// Writes to the open files of a removed directory still succeed, and are lost.
+		// A measurement of free space, which also reveals that a directory was removed. Writes to its open
+		// files would still succeed, and be lost. Directory 0, which has the metadata log, is exempt.
 		if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
 			if n.failDir(d, res.Err); n.phase == stopped {
 				return
 			}
 		}
+		// New replicas may be waiting for a directory's first measurement. Once the partition table has
+		// taken it, assignWaiting opens them.
 		first := d.Online() && !d.Space.Known()
 		if n.table.Done(res, n.moment(), &n.out); first && n.phase < closing {
 			n.assignWaiting()
 		}
+		// Tell the membership, which reports it to the controller, whether all directories are full.
 		n.cluster.member.DiskFull(n.dirs.Full(), n.env.Clock.Now(), &n.cluster.memberOut)
 	default:
 		n.table.Done(res, n.moment(), &n.out)
@@ -94,8 +103,8 @@ func (n *Node) arrived(dir job.Dir) bool {
 	return len(n.awaited) == 0
 }
 
-// failDir takes a directory offline and closes its replicas. The node stops if the directory has
-// the metadata log, or was the last one for replicas.
+// failDir takes a directory offline and closes its replicas. The node stops if the directory has the
+// metadata log (index 0), or was the last one for replicas.
 func (n *Node) failDir(d *logdir.Dir, err error) {
 	if d.Index == 0 {
 		n.stop(fmt.Errorf("disk: %w", err))
@@ -107,6 +116,8 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 		return
 	}
 	assert.Reached("broker: data directory taken offline")
+	// dirs.Close lists each closed replica as waiting for a directory, and assignWaiting revisits that
+	// list.
 	for _, id := range n.table.CloseDir(d.Index, n.moment(), &n.out) {
 		n.dirs.Close(id)
 	}
@@ -126,7 +137,8 @@ func (n *Node) beginCheckpoints() {
 	}
 }
 
-// observeLevel passes the feature level to the directories.
+// observeLevel passes the cluster's feature level to the directories, which write a checkpoint when it
+// rises.
 func (n *Node) observeLevel() {
 	for _, d := range n.dirs.All {
 		d.ObserveLevel(n.Image().FeatureLevel())

@@ -147,6 +147,7 @@ func (e Request) String() string {
 		e.Caller.Conn, e.Caller.Seq, e.Body.Key(), e.Body.GetVersion(), e.Size)
 }
 func (e JobDone) String() string {
+	// An early result precedes the final one of an append: its batches can be read, but are not synced yet.
 	if e.Early {
 		return fmt.Sprintf("shown %s", e.Job)
 	}

@@ -13,7 +13,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// forwardingComponent sends requests to the active controller.
+// forwardingComponent connects the node to its forward.Table (cluster.forward), the state machine that
+// sends requests to the active controller and retries them. The table queues its output in
+// cluster.forwardOut.
 type forwardingComponent struct{ node *Node }
 
 func (fc forwardingComponent) nextWake() clock.Instant { return fc.node.cluster.forward.NextWake() }
@@ -28,6 +30,8 @@ func (fc forwardingComponent) response(r PeerReply) {
 	c.forward.Answer(uint64(r.Call), r.Response, r.Err, fc.node.env.Clock.Now(), &c.forwardOut)
 }
 
+// flush sends the table's calls and passes each finished request's result to its callback. It reports
+// whether there was any output.
 func (fc forwardingComponent) flush() bool {
 	n := fc.node
 	c := &n.cluster
@@ -53,8 +57,8 @@ func (fc forwardingComponent) flush() bool {
 // one as the forward.Asker of every such request.
 type responseCallback func(forward.Answer)
 
-// controllerCall sends a request of this broker to the active controller, perhaps more
-// than once. It returns before done is called; the response is nil if there was none.
+// controllerCall sends one of this broker's own requests to the active controller, perhaps more than once.
+// It returns at once. done is called later with the response, or with nil if there was none.
 type controllerCall func(req kmsg.Request, done func(kmsg.Response))
 
 // callController is the node's controllerCall.
@@ -65,6 +69,8 @@ func (n *Node) callController(req kmsg.Request, done func(kmsg.Response)) {
 
 // forward sends a client's request to the active controller and relays the response.
 func (n *Node) forward(r *Request) {
+	// Log levels belong to this node. alterLoggers sets them here, and forwards the request's other
+	// resources.
 	if req, ok := r.Body.(*kmsg.IncrementalAlterConfigsRequest); ok && slices.ContainsFunc(req.Resources, isLogger) {
 		n.alterLoggers(r, req)
 		return

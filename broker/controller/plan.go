@@ -20,14 +20,16 @@ import (
 // reassignments and planned moves are done, so that a new plan extends the current one
 // and a repeated request changes nothing.
 type planning struct {
-	*sequence
-	task       *PlanTask
+	*sequence            // collects the records of the plan, and has the metadata image
+	task       *PlanTask // runs the planner, possibly over several calls
 	nodes      []balance.Node
-	nodeIndex  map[metadata.NodeID]int
+	nodeIndex  map[metadata.NodeID]int // positions in nodes
 	partitions []balance.Partition
-	current    []*metadata.Partition // parallel to partitions
+	current    []*metadata.Partition // the present state of each of partitions
 }
 
+// newPlanning builds the planner's input from the image of s and the disk usage that the brokers have
+// reported. A broker that has not reported counts as down.
 func newPlanning(s *sequence, usage balance.Usage, task *PlanTask) *planning {
 	pl, m := &planning{sequence: s, task: task, nodeIndex: map[metadata.NodeID]int{}}, s.image
 	pl.partitions, pl.current = make([]balance.Partition, 0, m.PartitionCount()), make([]*metadata.Partition, 0, m.PartitionCount())
@@ -80,8 +82,9 @@ func plannedReplicas(m metadata.Image, p *metadata.Partition) []metadata.NodeID 
 	return targetReplicas(p)
 }
 
-// plan runs the planner and records its moves. With elect, a partition that only needs
-// its preferred leader back becomes a move too.
+// plan runs the planner and adds a PlannedMove record for each partition whose target replicas change. With
+// elect, a partition that only needs its preferred leader back becomes a move too. The error matches
+// errPlanPending if the task has not finished yet.
 func (pl *planning) plan(opts balance.Options, elect bool) error {
 	targets, err := pl.task.plan(pl.nodes, pl.partitions, opts)
 	if err != nil {
@@ -89,6 +92,8 @@ func (pl *planning) plan(opts balance.Options, elect bool) error {
 	}
 	for i, target := range targets {
 		p := pl.current[i]
+		// displaced: the preferred leader, target[0], does not lead, although it is in sync and has disk
+		// space and no reassignment is in progress.
 		displaced := elect && !p.Reassigning() && p.Leader != target[0] && slices.Contains(p.ISR, target[0]) && !replicaFull(pl.image, p, target[0])
 		if displaced || !slices.Equal(target, pl.partitions[i].Replicas) {
 			pl.records = append(pl.records, &metadata.PlannedMove{Topic: p.Topic, Index: p.Index, Replicas: target})
@@ -97,7 +102,8 @@ func (pl *planning) plan(opts balance.Options, elect bool) error {
 	return nil
 }
 
-// drain cordons nodes and plans to move their replicas away.
+// drain plans to move all replicas off the requested nodes. It also cordons the nodes, that is, closes them
+// to new replicas.
 func (pl *planning) drain(req *wire.BalanceRequest) error {
 	for _, id := range req.Nodes {
 		if _, ok := pl.nodeIndex[id]; !ok {
@@ -108,13 +114,16 @@ func (pl *planning) drain(req *wire.BalanceRequest) error {
 			pl.records = append(pl.records, &metadata.ConfigureBroker{Node: id, Name: metadata.CordonConfig, Value: "*"})
 		}
 	}
+	// The affected partitions must also lose any replicas on unregistered nodes, or their reassignments
+	// could never complete.
 	pl.drainUnregistered(func(p *balance.Partition) bool {
 		return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return slices.Contains(req.Nodes, n) })
 	})
 	return pl.plan(balance.Options{FewerRacks: req.FewerRacks}, false)
 }
 
-// setFactor plans to change a topic's replication factor.
+// setFactor plans to change a topic's replication factor. It refuses to lower the factor below the topic's
+// min.insync.replicas or, for an internal topic, below the factor that AutoBalance would restore.
 func (pl *planning) setFactor(topic string, factor int) error {
 	t, ok := pl.image.Topic(topic)
 	if !ok {
@@ -142,7 +151,7 @@ func (c *Controller) Balance(m metadata.Image, req kmsg.Request, r *wire.Balance
 }
 
 // TryBalance is like Balance, but does only as much planning as task allows in one call. If done is
-// false there is no result, and the caller continues the task and calls TryBalance again.
+// false there is no result: the caller calls task.Continue until it returns true, and then TryBalance again.
 func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.BalanceRequest, usage balance.Usage, task *PlanTask) (res Result, done bool) {
 	s := c.sequence(m)
 	var err error
@@ -155,7 +164,7 @@ func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.Bala
 		err = newPlanning(s, usage, task).setFactor(r.Topic, int(r.Factor))
 	case wire.BalanceCancel:
 		cancelPlan(s)
-	case wire.BalanceStatus:
+	case wire.BalanceStatus: // only describes the current plan
 	default:
 		err = fmt.Errorf("%w: unknown rebalance action %.32q", metadata.ErrInvalidRequest, r.Action)
 	}
@@ -165,7 +174,8 @@ func (c *Controller) TryBalance(m metadata.Image, req kmsg.Request, r *wire.Bala
 	if err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}, true
 	}
-	// Apply the new moves to the scratch image, so that the response lists them.
+	// Apply the new moves to the scratch image, so that the response lists them. A cancellation is not
+	// applied, so its response lists the moves that it cancels.
 	if r.Action != wire.BalanceCancel {
 		s.preview(s.records...)
 	}

@@ -37,24 +37,28 @@ func (c *Controller) InternalTopicsCanGrow(m metadata.Image) bool {
 	return false
 }
 
-// AutoBalance plans the moves that need no request. Internal topics grow to their
-// configured factor. In continuous mode the replicas of dead and unregistered nodes are
-// replaced, and the cluster is evened out unless moves are under way or a node is
-// briefly down. Partitions for which this is impossible stay as they are.
+// AutoBalance plans the replica moves that need no request. Internal topics always grow to their configured
+// replication factor. If continuous is set, it also replaces the replicas on unregistered nodes and on the
+// nodes in dead, which the caller considers permanently down, and evens out the load. Partitions for which
+// this is impossible stay as they are.
 func (c *Controller) AutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID) Result {
 	res, _ := c.TryAutoBalance(m, usage, continuous, dead, &PlanTask{})
 	return res
 }
 
-// TryAutoBalance is like AutoBalance, but does only as much planning as task allows in one call. If done
-// is false there is no result, and the caller continues the task and calls TryAutoBalance again.
+// TryAutoBalance is like AutoBalance, but does only as much planning as task allows in one call. If done is
+// false there is no result: the caller calls task.Continue until it returns true, and then TryAutoBalance
+// again.
 func (c *Controller) TryAutoBalance(m metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID, task *PlanTask) (res Result, done bool) {
+	// pl is the planner's input. The two loops below edit it to state what the plan must achieve.
 	pl := newPlanning(c.sequence(m), usage, task)
 	for i := range pl.partitions {
 		if p := &pl.partitions[i]; metadata.IsInternal(p.Topic) {
 			p.Factor = max(p.Factor, internalFactor(m, c.cfg.Broker, p.Topic))
 		}
 	}
+	// Even out the load only if no moves are under way and no node is temporarily down. Dead and
+	// unregistered nodes do not count as down: they are marked as draining, so they lose their replicas.
 	even := continuous && m.PlannedMoveCount()+m.ReassigningCount() == 0
 	for i := range pl.nodes {
 		n := &pl.nodes[i]
@@ -63,6 +67,7 @@ func (c *Controller) TryAutoBalance(m metadata.Image, usage balance.Usage, conti
 		}
 		even = even && n.State != balance.Down
 	}
+	// The last argument, elect, is false: no move is planned only to restore a preferred leader.
 	err := pl.plan(balance.Options{Even: even, FewerRacks: true, BestEffort: true}, false)
 	if errors.Is(err, errPlanPending) {
 		return Result{}, false

@@ -13,6 +13,8 @@ func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
 	before, after := loads{}, loads{}
 	for t := range m.Topics() {
 		for p := range m.Partitions(t.ID) {
+			// from is the replica list before any reassignment in progress, and to the list once that and
+			// any planned move are done. size is that of the largest replica.
 			from, to, size := originalReplicas(p), plannedReplicas(m, p), usage.Bytes(t.Name, p.Index, p.Replicas...)
 			leader := p.Leader
 			before.add(from, leader, size)
@@ -22,9 +24,11 @@ func describePlan(m metadata.Image, usage balance.Usage) wire.BalancePlan {
 					Topic: t.Name, Partition: p.Index, From: nodes(from), To: nodes(to), Copies: len(added),
 					Started: started(p, move), Blocked: balance.Blocker(m, p, to),
 				}
+				// Each new replica that is not in sync yet must still copy the bytes that it lacks.
 				for _, n := range without(added, p.ISR) {
 					described.BytesLeft += max(0, size-usage.Bytes(t.Name, p.Index, n))
 				}
+				// A move ends with the election of its first replica.
 				plan.Moves, leader = append(plan.Moves, described), to[0]
 			}
 			after.add(to, leader, size)

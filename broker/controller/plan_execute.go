@@ -7,10 +7,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// AdvancePlan starts planned moves as reassignments and retires the finished ones. It
-// depends on the image alone, so a new controller resumes where the last one stopped.
+// AdvancePlan starts planned moves as reassignments and retires the finished ones. A planned move is a
+// metadata record with the replicas that a partition is to get. AdvancePlan depends on the image alone, so
+// a new controller resumes where the last one stopped.
 //
-// It starts at most maxDisruptive moves that change a leader epoch, and returns how many.
+// A move is disruptive if it changes the leader or removes a replica, because the new leader epoch stalls
+// the partition briefly. AdvancePlan starts at most maxDisruptive of those, and returns how many.
 func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Result, disruptive int) {
 	s := c.sequence(m)
 	limit := int(s.broker().Int("pawl.rebalance.concurrent.copies"))
@@ -21,6 +23,7 @@ func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Resul
 		}
 	}
 	excluded := func(n metadata.NodeID) bool { return !m.AcceptsReplicas(n) }
+	// busy reports whether a node cannot begin to copy another replica now.
 	busy := func(n metadata.NodeID) bool { return copying[n] >= limit || !active(m, n) || diskFull(m, n) }
 	for move := range m.PlannedMoves() {
 		p, _ := m.Partition(move.Topic, move.Index)
@@ -32,12 +35,16 @@ func (c *Controller) AdvancePlan(m metadata.Image, maxDisruptive int) (res Resul
 		case started(p, move) && p.Reassigning(): // still copying
 		case started(p, move):
 			assert.Reached("controller: planned move completed")
+			// The reassignment is done. Elect the preferred leader, and remove the move from the plan.
 			s.addChange(p, *p, preferred)
 			s.records = append(s.records, unplanned(p))
 		case slices.ContainsFunc(added, excluded): // a target no longer accepts replicas: drop the move
 			s.records = append(s.records, unplanned(p))
 		case disrupts && disruptive >= maxDisruptive: // left for a later call
 		case p.Leader != metadata.NoNode && !slices.ContainsFunc(added, busy):
+			// There is a leader to copy from and every new replica can begin, so start the reassignment. An
+			// online election keeps the current leader if it can. A move that matches no case waits for a
+			// later call.
 			s.addChange(p, s.withReassignment(p, move.Replicas), online)
 			disruptive += boolToInt(disrupts)
 			for _, n := range added {
@@ -64,7 +71,7 @@ func started(p *metadata.Partition, move *metadata.PlannedMove) bool {
 	return slices.Equal(targetReplicas(p), move.Replicas)
 }
 
-// unplanned returns the record that removes a partition from the plan.
+// unplanned returns the record that removes a partition from the plan: a PlannedMove without replicas.
 func unplanned(p *metadata.Partition) metadata.Record {
 	return &metadata.PlannedMove{Topic: p.Topic, Index: p.Index}
 }

@@ -11,8 +11,9 @@ import (
 // A reassignment cannot complete while one of its target replicas is on an unregistered node,
 // so a plan that an operator has asked for replaces such replicas.
 
-// drainUnregistered marks as draining the unregistered nodes that are replicas of an affected
-// partition, and returns them.
+// drainUnregistered finds the unregistered nodes that hold a replica of a partition for which affected is
+// true, and returns them. It marks them as draining in the planner's input, so that the plan moves all
+// their replicas away.
 func (pl *planning) drainUnregistered(affected func(*balance.Partition) bool) (nodes []metadata.NodeID) {
 	for _, n := range pl.nodes {
 		if _, registered := pl.image.Broker(n.ID); registered {
@@ -34,7 +35,10 @@ func (pl *planning) drainUnregistered(affected func(*balance.Partition) bool) (n
 func (pl *planning) even() error {
 	unregistered := pl.drainUnregistered(func(*balance.Partition) bool { return true })
 	some := len(unregistered) > 0
+	// To get replicas off unregistered nodes, the plan may leave a partition in fewer racks, and skips the
+	// partitions that cannot move. The last argument also plans the return of preferred leaders.
 	err := pl.plan(balance.Options{Even: true, FewerRacks: some, BestEffort: some}, true)
+	// The plan is empty if there are neither new moves (pl.records) nor earlier ones.
 	if err == nil && some && len(pl.records)+pl.image.PlannedMoveCount() == 0 {
 		return fmt.Errorf("%w: the replicas of the unregistered node %d cannot move; add a node, or see the reason with pawl cluster drain %[2]d --dry-run",
 			metadata.ErrInvalidReplicaAssignment, unregistered[0])

@@ -52,7 +52,8 @@ type VoterChange struct {
 	Begun bool
 }
 
-// Made reports whether a quorum with these members reflects the change.
+// Made reports whether a quorum with these members reflects the change. An addition is made once the node
+// votes. A removal is made once the node neither votes nor is waiting to become a voter (Awaited).
 func (c *VoterChange) Made(members []QuorumMember) bool {
 	votes := slices.ContainsFunc(members, func(m QuorumMember) bool {
 		return (m.Voter || m.Awaited && !c.Add) && m.Node == c.Node && m.Directory() == c.Directory
@@ -96,6 +97,8 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 	if err := v.checkVoterChange(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
 		return nil, err
 	}
+	// follows is whether the node already replicates the metadata log as an observer, with this directory
+	// id.
 	follows := false
 	for i := range v.Quorum.Members {
 		m := &v.Quorum.Members[i]
@@ -111,6 +114,7 @@ func (v *View) addVoter(req *kmsg.AddRaftVoterRequest) (*VoterChange, error) {
 		return nil, fmt.Errorf("%w: node %d is not an observer of the metadata quorum with directory id %s",
 			wire.ErrTimedOut, req.VoterID, metadata.TopicID(req.VoterDirectoryID))
 	}
+	// The timeout is at least 1 ns, because 0 would mean that the request has none.
 	return &VoterChange{
 		Node: metadata.NodeID(req.VoterID), Directory: req.VoterDirectoryID, Add: true,
 		Timeout: max(1, time.Duration(req.TimeoutMillis)*time.Millisecond), Begun: req.Version >= 1 && !req.AckWhenCommitted,
@@ -121,11 +125,13 @@ func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, erro
 	if err := v.checkVoterChange(req.ClusterID, req.VoterID, req.VoterDirectoryID); err != nil {
 		return nil, err
 	}
+	// votes is whether the named member is a voter or is waiting to become one. others is whether another
+	// voter would remain.
 	votes, others := false, false
 	for i := range v.Quorum.Members {
 		m := &v.Quorum.Members[i]
 		switch {
-		case !m.Voter && !m.Awaited:
+		case !m.Voter && !m.Awaited: // an ordinary observer
 		case m.Node == metadata.NodeID(req.VoterID) && m.Directory() == req.VoterDirectoryID:
 			votes = true
 		case m.Voter:
@@ -141,6 +147,7 @@ func (v *View) removeVoter(req *kmsg.RemoveRaftVoterRequest) (*VoterChange, erro
 	return &VoterChange{Node: metadata.NodeID(req.VoterID), Directory: req.VoterDirectoryID}, nil
 }
 
+// checkVoterChange makes the checks that additions and removals share.
 func (v *View) checkVoterChange(cluster *string, node int32, directory [16]byte) error {
 	switch {
 	case cluster != nil && *cluster != v.ClusterID:

@@ -60,9 +60,10 @@ func belowMinISRWithout(m metadata.Image, p *metadata.Partition, removed, target
 	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(m.MinISR(t), len(target))
 }
 
-// afterHandover returns the state that p takes once the leases of its departing replicas
-// have expired: with its reassignment completed, or without its abandoned replicas. It
-// returns false if neither is possible yet.
+// afterHandover returns the state that p takes after the handover, the wait until the leases of its
+// departing replicas have expired. Until then a former leader among them may still serve reads. The result
+// has its reassignment completed, or lacks its abandoned replicas. afterHandover returns false if neither
+// is possible yet.
 func afterHandover(m metadata.Image, p *metadata.Partition) (metadata.Partition, bool) {
 	if done, ok := completeReassignment(*p); ok {
 		return done, true

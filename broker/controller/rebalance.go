@@ -6,7 +6,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// This file has the decisions that the active controller makes on a timer, without a request.
+// This file has the decisions that the active controller makes on a timer, without a request. Each
+// collects its records in a sequence. addChange(p, to, mode) adds the record that takes p to the state to
+// after a leader election: preferred favours the first replica, and online the current leader.
 
 // maxChangesPerRound limits the partition changes of one round of preferred elections, as
 // in Kafka, and of one round of planned moves.
@@ -42,9 +44,10 @@ func (c *Controller) Mend(m metadata.Image) Result {
 	return s.result(nil)
 }
 
-// Adopt publishes the controller's static min.insync.replicas in the metadata, because
-// all nodes must use the same value. If the minimum drops, it first clears the ELRs that
-// would become invalid.
+// Adopt publishes the controller's static min.insync.replicas in the metadata, because all nodes must use
+// the same value. If the minimum drops, it first clears the eligible leader replicas (ELR) of the
+// partitions whose ISR meets the new minimum, since those partitions can then commit records that the ELR
+// lacks.
 func (c *Controller) Adopt(m metadata.Image) Result {
 	const name = "min.insync.replicas"
 	value, set := c.cfg.Broker.Given(name)
@@ -55,6 +58,7 @@ func (c *Controller) Adopt(m metadata.Image) Result {
 	// OwnFile is the pseudo node id under which the controller's static settings are stored.
 	record := &metadata.ConfigureBroker{Node: metadata.OwnFile, Name: name, Value: value, Unset: !set}
 	s := c.sequence(m)
+	// Apply the record to the scratch image only, to compare each topic's new minimum with that in m.
 	s.preview(record)
 	for t := range s.image.Topics() {
 		if s.image.MinISR(t) < m.MinISR(t) {

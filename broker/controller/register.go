@@ -50,10 +50,10 @@ const peerListener = "PEER"
 // registration is a validated BrokerRegistration request.
 type registration struct {
 	metadata.RegisterBroker
-	damaged  []wire.DamagedLog
+	damaged  []wire.DamagedLog // the logs that the broker reports as corrupt
 	clean    bool              // the previous process shut down cleanly
 	keptLogs bool              // the directory id is new, but the partition logs survived
-	dirs     *dirreport.Report // nil if there is none
+	dirs     *dirreport.Report // the broker's data directories, or nil if it reports none
 }
 
 func init() { handle((*Controller).RegisterBroker) }
@@ -80,6 +80,7 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 	return s.result(resp)
 }
 
+// registration validates a request and decodes it, including the fields that pawl adds as tags.
 func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistrationRequest) (registration, error) {
 	r := registration{RegisterBroker: metadata.RegisterBroker{Node: metadata.NodeID(req.BrokerID), Incarnation: req.IncarnationID}}
 	if req.ClusterID != c.cfg.ClusterID {
@@ -116,10 +117,14 @@ func (c *Controller) registration(m metadata.Image, req *kmsg.BrokerRegistration
 	}
 	old, ok := m.Broker(r.Node)
 	r.clean = ok && req.PreviousBrokerEpoch == int64(old.Epoch)
+	// A broker that has lost only its metadata log gets a new directory id, but still has its partition
+	// logs. That claim is accepted only from LevelRecovery on, where an election compares the logs of
+	// restarted replicas.
 	_, kept := wire.GetTag(&req.UnknownTags, wire.TagKeptLogs)
-	r.keptLogs = kept && m.FeatureLevel() >= metadata.LevelRecovery // elections then compare the logs
+	r.keptLogs = kept && m.FeatureLevel() >= metadata.LevelRecovery
+	// If a different directory is now listed first, the logs in it are not those of the old first one.
 	if before := m.LogDirs(r.Node); before != nil && r.dirs != nil && before.Dirs[0].ID != r.dirs.Dirs[0].ID {
-		r.keptLogs = false // they are those of a directory that was not the first
+		r.keptLogs = false
 	}
 	return r, nil
 }
@@ -139,6 +144,8 @@ func (s *sequence) register(r *registration) (int64, error) {
 	old, exists := s.image.Broker(r.Node)
 	switch {
 	case exists && old.Incarnation == r.Incarnation:
+		// The same process registers again. It keeps its epoch and state, and needs a record only if
+		// another field, such as its address, has changed.
 		b := r.RegisterBroker
 		b.Epoch, b.Fenced, b.InShutdown = old.Epoch, old.Fenced, old.InShutdown
 		b.DiskFull = old.DiskFull
@@ -153,12 +160,14 @@ func (s *sequence) register(r *registration) (int64, error) {
 	return int64(r.Epoch), nil
 }
 
-// replace adds the records that register a new process in place of old, which is nil for
-// a new broker.
+// replace adds the records that register a new process in place of old, which is nil for a new broker. It
+// sets r.Epoch to the new broker epoch.
 func (s *sequence) replace(r *registration, old *metadata.Broker) {
 	b := r.RegisterBroker
 	b.Epoch, b.Fenced = s.image.NextBrokerEpoch(), true
 	r.Epoch = b.Epoch
+	// preview changes only the scratch image. The elections in changesForRestart then see the broker as
+	// fenced. The records themselves are added below, in an order of which any prefix is safe to commit.
 	s.preview(&b)
 	dirs := s.registeredDirs(r.Node, r.dirs)
 	changes := s.changesForRestart(r, old)
@@ -171,6 +180,7 @@ func (s *sequence) replace(r *registration, old *metadata.Broker) {
 	// never leaves the new process with the old one's leadership.
 	registered := b
 	registered.Fenced = false
+	// Unfence the broker in the scratch image, for the elections.
 	s.preview(&metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch})
 	elections := append(s.withElections(b.Node, changes), dirs...)
 	if old != nil && !old.Fenced {
@@ -180,27 +190,39 @@ func (s *sequence) replace(r *registration, old *metadata.Broker) {
 	}
 }
 
-// changesForRestart returns the partition changes that follow from the end of the old
-// process, in the order of PartitionsOf.
+// changesForRestart returns the partition changes that follow from the end of the old process, in the order
+// of PartitionsOf. The broker leaves each ISR, and also the eligible leader replicas (ELR) if it may lack
+// committed records.
 func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []metadata.Record {
 	node := []metadata.NodeID{r.Node}
+	// wiped: the first data directory was replaced, and its logs are gone. A zero id is an unknown one.
 	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{} && !r.keptLogs
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(r.Node) {
-		// single: no other replica has the data. lost: this replica's log is gone or corrupt.
-		// incomplete: it may lack committed records, and so stops being an eligible leader.
+		// single: no other replica has the data.
+		//
+		// lost: this replica's log was in the wiped directory (a zero DirID means the first), or is corrupt
+		// while another replica has the data.
+		//
+		// incomplete: it may lack committed records, because its log is lost or because an unclean shutdown
+		// may have dropped records that were acknowledged without a sync.
 		single := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
 		lost := wiped && s.image.AssignedDir(r.Node, p.Topic, p.Index) == metadata.DirID{} || !single && r.isDamaged(p)
-		offline := s.image.Offline(r.Node, p) // its unsynced records are judged when its directory returns
+		offline := s.image.Offline(r.Node, p) // its directory has failed; it is checked when that returns
 		incomplete := lost || !r.clean && !offline && s.ackedWithoutSync(p)
+		// A partition's only replica keeps its leadership and its leader epoch if it has lost no committed
+		// record. It has no follower that could have seen its unsynced records.
 		if single && !incomplete && len(p.Replicas) == 1 && !offline {
 			continue
 		}
 		to := *p
 		to.ISR = without(p.ISR, node)
 		if s.image.FeatureLevel() >= metadata.LevelRecovery {
+			// Mark the replica, so that its log is compared with the others in the ELR before it is
+			// elected.
 			to.Restarted = slices.Concat(p.Restarted, node)
 		}
+		// change elects a leader if necessary, and returns the record, or nil if nothing changes.
 		var q *metadata.Partition
 		if incomplete {
 			to.ELR = without(p.ELR, node)
@@ -221,6 +243,7 @@ func (s *sequence) withElections(n metadata.NodeID, changes []metadata.Record) [
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(n) {
 		latest := p
+		// changes is in the order of this loop, so only its first record can be for p.
 		if len(changes) > 0 {
 			if q := changes[0].(*metadata.Partition); q.Topic == p.Topic && q.Index == p.Index {
 				latest, changes = q, changes[1:]

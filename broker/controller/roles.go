@@ -15,10 +15,10 @@ import (
 // This file handles the settings that decide whether a node may get replicas: its role (process.roles)
 // and its cordon, which closes it to new replicas.
 
-// recordRole stores the role in a registration or heartbeat as a per-broker config, if it has changed.
-// The record goes first in the sequence, so that a dedicated controller is never registered as a broker.
-// Heartbeats repeat the role, because a controller of an older release may have handled the registration
-// and ignored it.
+// recordRole stores the role in a registration or heartbeat as a per-broker config, if it has changed. A
+// node with both roles has no such config. The record goes first in the sequence, so that a dedicated
+// controller is never registered as a broker. Heartbeats repeat the role, because a controller of an older
+// release may have handled the registration and ignored it.
 func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	tag, _ := wire.GetTagBytes(tags, wire.TagRole)
 	role := metadata.Role(tag)
@@ -31,7 +31,8 @@ func recordRole(s *sequence, node metadata.NodeID, tags *kmsg.Tags) {
 	}
 }
 
-// forgetPlacement removes the role, cordon and listeners of a node that leaves the cluster.
+// forgetPlacement removes the role, cordon, listeners and stale-address mark of a node that leaves the
+// cluster.
 func forgetPlacement(s *sequence, node metadata.NodeID) {
 	for _, name := range [...]string{metadata.CordonConfig, metadata.RoleConfig, listeners.Config, metadata.StaleAddressConfig} {
 		if _, ok := s.image.BrokerConfig(node, name); ok {
@@ -51,7 +52,9 @@ func checkAcceptsReplicas(m metadata.Image, node metadata.NodeID) error {
 	return nil
 }
 
-// checkPlacementConfig rejects a dynamic placement config that would have no effect.
+// checkPlacementConfig rejects a dynamic config for cordoning, rebalancing or the demotion of degraded
+// brokers if it would have no effect: the cluster's feature level is too low for it, or it is set at the
+// wrong scope. node is metadata.EveryBroker for the cluster-wide default.
 func checkPlacementConfig(m metadata.Image, node metadata.NodeID, name string) error {
 	cordon, rebalance := name == metadata.CordonConfig, strings.HasPrefix(name, "pawl.rebalance.")
 	demotion := strings.HasPrefix(name, "pawl.demotion.")

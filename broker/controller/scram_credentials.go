@@ -31,6 +31,8 @@ func (c *Controller) alterSCRAMCredentials(m metadata.Image, req *kmsg.AlterUser
 	}
 	var changes []*metadata.SCRAMCredential
 	outcome := map[string]error{}
+	// add keeps each user's first change, with its validation error, if any, in outcome. A second change is
+	// dropped, and fails the first unless that has already failed.
 	add := func(change metadata.SCRAMCredential, err error) {
 		if earlier, twice := outcome[change.User]; !twice {
 			changes, outcome[change.User] = append(changes, &change), err
@@ -76,6 +78,7 @@ func (v *View) describeSCRAMCredentials(req *kmsg.DescribeUserSCRAMCredentialsRe
 		}
 	}
 	resp := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
+	// The image lists a user's credentials together, one per mechanism, so Compact leaves each user once.
 	for _, user := range slices.Compact(users) {
 		result, err := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: user}, errNoCredential
 		for _, mechanism := range [...]metadata.SCRAMMechanism{metadata.SCRAMSHA256, metadata.SCRAMSHA512} {

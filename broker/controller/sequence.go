@@ -9,13 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// sequence accumulates the records of a decision about brokers and their partitions,
-// which may need several batches. The records are ordered so that committing only a
-// prefix is safe: a broker is fenced after the last partition that it led has moved, and
-// is unfenced before the first that it will lead.
+// sequence accumulates the records of a decision about brokers and their partitions, which may need several
+// batches. The records are ordered so that committing only a prefix is safe: a broker is fenced after the
+// last partition that it led has moved, and is unfenced before the first that it will lead.
 //
-// Its image includes only the records passed to preview. Partition changes are not
-// applied to it, so a sequence must change each partition at most once.
+// The embedded draft supplies the configuration and a scratch metadata image; its own list of records is
+// unused. The image includes only the records passed to preview. Partition changes are not applied to it,
+// so a sequence must change each partition at most once.
 type sequence struct {
 	*draft
 	records []metadata.Record
@@ -31,8 +31,9 @@ func (s *sequence) preview(records ...metadata.Record) {
 	s.image = next
 }
 
-// addChange computes the next state of p from the requested state to, with a leader election of the
-// given mode, and adds its record if anything changes.
+// addChange computes the next state of p from the requested state to, with a leader election of the given
+// mode, and adds its record if anything changes. Mode online keeps the current leader if it can still lead.
+// incomplete lists replicas that may lack committed records, and so must not be eligible leaders.
 func (s *sequence) addChange(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) {
 	if q := s.change(p, to, mode, incomplete...); q != nil {
 		s.records = append(s.records, q)

@@ -24,12 +24,13 @@ type heartbeats struct {
 
 func (s *Sessions) minTimeout() time.Duration { return cmp.Or(s.cfg.MinTimeout, s.cfg.Timeout) }
 
-// initialTimeout applies until a broker has a history. It allows for the round trips
-// that the broker needs to learn of a new controller or of its own registration.
+// initialTimeout applies until a broker has a history. It is four times the minimum, to allow for the round
+// trips that the broker needs to learn of a new controller or of its own registration.
 func (s *Sessions) initialTimeout() time.Duration { return min(4*s.minTimeout(), s.cfg.Timeout) }
 
-// statedInterval returns the interval that a heartbeat announces, or zero. Kafka's
-// configurations often set broker.heartbeat.interval.ms on brokers but not on controllers.
+// statedInterval returns the heartbeat interval that the broker announces in a request, capped at the
+// session timeout, or zero. The controller cannot rely on its own setting, because Kafka's configurations
+// often set broker.heartbeat.interval.ms on brokers but not on controllers.
 func (s *Sessions) statedInterval(req *kmsg.BrokerHeartbeatRequest) time.Duration {
 	millis, _ := wire.GetTag(&req.UnknownTags, wire.TagInterval)
 	return time.Duration(min(max(millis, 0), s.cfg.Timeout.Milliseconds())) * time.Millisecond
@@ -47,10 +48,10 @@ func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now cl
 	return h.detector.Timeout()
 }
 
-// Replaced reports that this controller was elected because node n, its predecessor, has
-// been silent since silentSince. The node's session timeout then counts from that time
-// instead of restarting. The duration of the election serves as an estimate of how long a
-// live node may need to respond.
+// Replaced reports that this controller was elected because node n, its predecessor, has been silent since
+// silentSince. The node's session may then expire sooner: the minimum timeout counts from that time instead
+// of restarting. The duration of the election serves as an estimate of how long a live node may need to
+// respond, so the node gets twice that long from this controller's activation (s.since).
 func (s *Sessions) Replaced(n metadata.NodeID, silentSince clock.Instant, election time.Duration) {
 	if sess := s.byNode[n]; sess != nil {
 		sess.expires = min(sess.expires, max(silentSince.Add(s.minTimeout()), s.since.Add(2*election)))

@@ -34,8 +34,8 @@ type SessionsConfig struct {
 	RebalanceEvery time.Duration
 }
 
-// LongestLease is the longest lease that a broker may use. Every controller's Grace
-// covers it with 10% of clock drift.
+// LongestLease is the longest lease that a broker may use; Sessions says what a lease is. Every
+// controller's Grace covers it with 10% of clock drift.
 const LongestLease = 500 * time.Millisecond
 
 // NewSessionsConfig derives the timeouts from a broker configuration.
@@ -54,23 +54,24 @@ func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsCo
 // round was not enough.
 const rebalanceContinueDelay = time.Second
 
-// Sessions is the active controller's volatile record of heartbeats and leases. A new
-// controller assumes that it has just granted every broker a lease.
+// Sessions is the active controller's volatile record of heartbeats and leases. A lease is the period after
+// a heartbeat response in which a broker may serve reads as a leader, because the controller promises not
+// to fence it. A new controller assumes that it has just granted every broker a lease.
 //
-// A broker is fenced after a silence that its heartbeat history does not explain, or
-// if its process has probably ended (Suspect), but never before its lease has expired.
+// A broker is fenced when it has been silent for its session timeout, which adapts to the intervals between
+// its past heartbeats, or sooner if its process has probably ended (Suspect). It is never fenced before its
+// lease has expired.
 //
 // Sessions also holds the timers of the controller's periodic work.
-// A lease is the period after a heartbeat response in which a broker may serve reads as a leader,
-// because the controller promises not to fence it.
 type Sessions struct {
 	cfg     SessionsConfig
 	active  bool
 	since   clock.Instant // when the controller became active
 	byNode  map[metadata.NodeID]*session
 	history map[metadata.NodeID]*heartbeats // survives fencing, so that a false positive is not repeated
-	// coldStart is true while the registration of the controller's own broker is
-	// postponed.
+	// coldStart is true while the registration of the controller's own restarted broker is postponed,
+	// because all nodes may have crashed. No broker is then fenced until each has sent a heartbeat or timed
+	// out, so that the dead ones are fenced together and all stay eligible leaders. See cold_start.go.
 	coldStart bool
 
 	// The times at which Controller.Due next runs its other work. Once after activation, it publishes
@@ -79,7 +80,7 @@ type Sessions struct {
 	adoptAt     clock.Instant
 	rebalanceAt clock.Instant
 	handoverAt  clock.Instant
-	handovers   map[partitionID]handover
+	handovers   map[partitionID]handover // as of the last call of HandedOver
 }
 
 // session is the heartbeat state of one unfenced broker.
@@ -155,8 +156,8 @@ func (s *Sessions) track(m metadata.Image, now clock.Instant) {
 	})
 }
 
-// session returns a broker's session. It starts a new one if there is none or if epoch is
-// newer, and otherwise may return one with a later epoch.
+// session returns a broker's session. It starts a new one if there is none or if epoch is newer than the
+// session's. If epoch is older, it returns the session of the later process unchanged.
 func (s *Sessions) session(n metadata.NodeID, epoch metadata.BrokerEpoch, now clock.Instant) *session {
 	sess := s.byNode[n]
 	switch {
@@ -187,6 +188,8 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 			return // from an earlier process
 		}
 		sess.interval = s.statedInterval(req)
+		// observe adds the heartbeat to the broker's history and returns the adaptive timeout. Allow at
+		// least three of the intervals that the broker has stated, within the configured maximum.
 		timeout := max(s.observe(n, epoch, now), min(3*sess.interval, s.cfg.Timeout))
 		sess.lastHeartbeat, sess.alive, sess.suspect, sess.expires = now, true, false, now.Add(timeout)
 		if len(sess.unanswered) == maxUnanswered {
@@ -201,6 +204,7 @@ func (s *Sessions) Heard(req kmsg.Request, now clock.Instant) {
 // the response, so that it grants none.
 func (s *Sessions) Answered(req *kmsg.BrokerHeartbeatRequest, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant) {
 	n := metadata.NodeID(req.BrokerID)
+	// The controller's own broker has no session, and an error or a fenced response grants no lease.
 	if n == s.cfg.Node || resp.ErrorCode != 0 || resp.IsFenced {
 		return
 	}
@@ -250,6 +254,7 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 	}
 	s.track(m, now)
 	var expired []metadata.NodeID
+	// earliest is 0 except during a cold start.
 	earliest := s.earliestFence()
 	for _, n := range slices.Sorted(maps.Keys(s.byNode)) {
 		if max(s.fenceAt(s.byNode[n]), earliest) <= now {
@@ -262,13 +267,15 @@ func (s *Sessions) Expired(m metadata.Image, now clock.Instant) []metadata.NodeI
 	}
 	if s.coldStart && len(expired) > 0 {
 		assert.Reached("controller: dead brokers fenced together after a cold start")
+		// The cold start ends. The previous process of this node is dead too, so it is fenced with them.
 		s.coldStart, expired = false, append(expired, s.cfg.Node)
 		slices.Sort(expired)
 	}
 	return expired
 }
 
-// fenceAt returns when a broker will be fenced unless it sends a heartbeat.
+// fenceAt returns when a broker will be fenced unless it sends a heartbeat. A suspect broker gets only one
+// and a half heartbeat intervals from its last lease, in which a live one would send the next heartbeat.
 func (s *Sessions) fenceAt(sess *session) clock.Instant {
 	at := sess.expires
 	if sess.suspect {
@@ -286,11 +293,14 @@ func (s *Sessions) HandedOver(m metadata.Image, now clock.Instant) []*metadata.P
 	var ready []*metadata.Partition
 	waiting := make(map[partitionID]handover)
 	for p := range m.Reassigning() {
+		// Skip the partitions that are waiting for more than a lease, such as a replica that is not in
+		// sync.
 		if _, ok := afterHandover(m, p); !ok {
 			continue
 		}
 		id := partitionID{p.Topic, p.Index}
 		h, seen := s.handovers[id]
+		// Start the wait, or start it again because the leader epoch has changed.
 		if !seen || h.epoch != int32(p.LeaderEpoch) {
 			h = handover{int32(p.LeaderEpoch), now}
 		}

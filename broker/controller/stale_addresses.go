@@ -13,10 +13,12 @@ import (
 // runs at the registered addresses. It therefore marks those as stale, so that they are not used
 // until each node has made contact again.
 
-// markStaleAddresses marks the addresses of all nodes in before, except the registering one, if the
-// controller's own node is registered there at a peer address that it no longer has. It does nothing if
-// the controller's node is already marked. A mark holds the broker epoch that it applies to. The marks
-// go first in the sequence, so that they are in effect by the time that the registration is.
+// markStaleAddresses marks the addresses of all nodes except the registering one as stale, if the
+// controller's own node is registered at a peer address that it no longer has. before is the image before
+// the registration. It does nothing if the controller's node is already marked.
+//
+// A mark is a per-broker config whose value is the broker epoch that it applies to. The marks go first in
+// the sequence, so that they are in effect by the time that the registration is.
 func markStaleAddresses(s *sequence, before metadata.Image, registering metadata.NodeID) {
 	own, ok := before.Broker(s.cfg.Node)
 	if !ok || s.cfg.PeerAddress == "" || s.cfg.PeerAddress == fmt.Sprintf("%s:%d", own.PeerHost, own.PeerPort) || before.StaleAddress(own) {

@@ -37,7 +37,8 @@ func (c *Controller) UnregisterBroker(m metadata.Image, req *kmsg.UnregisterBrok
 }
 
 // unregister adds the records that remove a fenced node from all ISRs and ELRs, and delete its
-// registration and its role, cordon and listeners.
+// registration and its role, cordon and listeners. The ELR holds the eligible leader replicas (KIP-966):
+// those outside the ISR that have all committed records.
 func (s *sequence) unregister(node metadata.NodeID) error {
 	broker, ok := s.image.Broker(node)
 	switch {
@@ -54,6 +55,8 @@ func (s *sequence) unregister(node metadata.NodeID) error {
 			t, _ := s.image.TopicByID(p.Topic)
 			return fmt.Errorf("%w: broker %d is the only replica with all committed records of %s-%d", metadata.ErrInvalidRequest, node, t.Name, p.Index)
 		}
+		// Declare the node's log lost (true), so that the change does not keep it as a candidate for
+		// leader.
 		s.addChange(p, to, online, incompleteReplica{node, true})
 	}
 	s.records = append(s.records, &metadata.UnregisterBroker{Node: node})

@@ -47,14 +47,14 @@ func (c *Controller) UpdateFeatures(m metadata.Image, req *kmsg.UpdateFeaturesRe
 	return Result{Records: records, Response: updateFeaturesResponse(req, err)}
 }
 
-// requestedLevel returns the pawl.version after the request.
+// requestedLevel validates a request and returns the level of pawl.version (metadata.FeatureName) after it.
 func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLevel) (metadata.FeatureLevel, error) {
 	level, named := current, false
 	for _, u := range req.FeatureUpdates {
 		switch requested := metadata.FeatureLevel(u.MaxVersionLevel); {
 		case req.Version >= 1 && (u.UpgradeType < upgradeTypeUpgrade || u.UpgradeType > upgradeTypeUnsafeDowngrade):
 			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidUpdateVersion, u.UpgradeType)
-		case u.Feature != metadata.FeatureName:
+		case u.Feature != metadata.FeatureName: // checked below, once the level is known
 		case named:
 			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, u.Feature)
 		case requested < current:
@@ -64,6 +64,8 @@ func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLev
 		}
 	}
 	for _, u := range req.FeatureUpdates {
+		// The request may name one of Kafka's features only with the level that it has at the new
+		// pawl.version.
 		if u.Feature == metadata.FeatureName {
 			continue
 		}
@@ -74,6 +76,7 @@ func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLev
 	return level, nil
 }
 
+// checkSupport returns an error that names every node that is not known to support level.
 func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
 	var blockers []string
 	for _, n := range nodes {

@@ -35,9 +35,10 @@ func (v *View) alive(n metadata.NodeID) bool {
 	return ok && !b.Fenced
 }
 
-// controller returns the controller id for a response, which must be one of the brokers
-// that the response lists. If the active controller is not listed, it returns this broker
-// or another one, since every broker forwards controller requests (KIP-590).
+// controller returns the controller id for a response, which must be one of the brokers that the response
+// lists: those that are alive, have the client's listener and are not dedicated controllers. If the active
+// controller is not listed, it returns this broker, or another one if this node is a dedicated controller,
+// since every broker forwards controller requests (KIP-590).
 func (v *View) controller() int32 {
 	for _, n := range [...]metadata.NodeID{v.Controller, v.Self} {
 		if v.alive(n) && v.hasListener(n) && !v.Image.DedicatedController(n) {
@@ -73,8 +74,11 @@ func rack(b *metadata.Broker) *string {
 // The authorized operations of a response, as bit sets indexed by Kafka's AclOperation
 // (KIP-430). With an authorizer, package apiauth replaces them in the response.
 const (
-	notAsked          = -1 << 31
-	topicOperations   = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
+	// The client did not ask for them.
+	notAsked = -1 << 31
+	// READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS.
+	topicOperations = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
+	// CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and IDEMPOTENT_WRITE.
 	clusterOperations = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
 )
 

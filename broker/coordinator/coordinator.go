@@ -50,10 +50,11 @@ type Out struct {
 	Appends []Append
 }
 
-// Fetch asks for the committed region of a local partition that begins with From.
+// Fetch asks where the committed batches of a local partition of __consumer_offsets are stored, beginning
+// with offset From. A job.Load then reads and decodes that region of the log.
 type Fetch struct {
-	Seq      uint64
-	Index    int32
+	Seq      uint64 // identifies the fetch in Coordinator.Fetched
+	Index    int32  // the partition
 	Epoch    record.LeaderEpoch
 	From     record.Offset
 	MaxBytes int32
@@ -61,15 +62,15 @@ type Fetch struct {
 
 // Fetched is the region found by a Fetch, and the state of its log.
 type Fetched struct {
-	Start, Committed, End record.Offset
+	Start, Committed, End record.Offset // log start offset, high watermark and log end offset
 	Region                storage.Region
 	Compaction            storage.Compaction
 }
 
 // Append asks for a batch to be appended to a local partition with acks=all.
 type Append struct {
-	Seq   uint64
-	Index int32
+	Seq   uint64 // identifies the append in Coordinator.Appended
+	Index int32  // the partition
 	Batch record.Batch
 }
 
@@ -144,7 +145,8 @@ func (c *Coordinator) Failed(seq uint64, err error, at group.Moment, out *Out) {
 	c.flush(at, out)
 }
 
-// Lease sets the end of the broker's lease.
+// Lease sets the end of the broker's lease, the period in which no other broker can become the leader of
+// its partitions. It sends the responses that were waiting for a valid lease.
 func (c *Coordinator) Lease(until clock.Instant, at group.Moment, out *Out) {
 	c.rt.Lease(until, coordination.Moment(at), &c.out)
 	c.flush(at, out)

@@ -13,14 +13,15 @@ import (
 )
 
 // This file handles the responses to Fetch requests. A leader is the fetch session with one node, and a
-// link is the state of one partition in that session.
+// link is the state of one partition in that session. Setting the session epoch to fullEpoch makes the
+// next request a full fetch, which creates a new session (KIP-227).
 
 // errBadResponse means that a response is inconsistent with its request.
 var errBadResponse = errors.New("fetch response does not match the request")
 
 // handleFailure handles a call that got no usable response.
 func (l *leader) handleFailure(f *Fetcher, err error, now clock.Instant, out *Out) {
-	if l.closing {
+	if l.closing { // the request that closes the session is not retried
 		l.closed()
 		return
 	}
@@ -63,8 +64,10 @@ func (l *leader) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched, now 
 	}
 	l.failures, l.retryAt, l.failureLogged = 0, 0, false
 	switch {
+	// The leader did not create a session, or has closed it.
 	case resp.SessionID == 0:
 		l.sessionID, l.sessionEpoch = 0, fullEpoch
+	// A new session begins, or the epoch wraps around.
 	case l.full || l.sessionEpoch == lastEpoch:
 		l.sessionID, l.sessionEpoch = resp.SessionID, firstEpoch
 	default:
@@ -86,7 +89,7 @@ func (l *leader) handleSessionError(f *Fetcher, code int16, now clock.Instant, o
 	}
 	l.sessionEpoch = fullEpoch
 	l.failures++
-	if l.full || l.failures > 1 { // otherwise retry at once with a full fetch
+	if l.full || l.failures > 1 { // one rejected incremental fetch is retried at once, in full
 		l.retryAt = now.Add(f.backoff(l.failures))
 		l.logFailure(fmt.Errorf("error code %d", code), out)
 	}
@@ -109,7 +112,7 @@ func (l *leader) verify(seq uint64, resp *wire.Fetched) error {
 		if k.lastResponse == seq {
 			return fmt.Errorf("%w: duplicate partition %v", errBadResponse, log)
 		}
-		k.lastResponse = seq
+		k.lastResponse = seq // detects a second occurrence in this response
 	}
 	if l.full && len(resp.Partitions) != l.listed {
 		return fmt.Errorf("%w: %d partitions, requested %d", errBadResponse, len(resp.Partitions), l.listed)
@@ -117,8 +120,8 @@ func (l *leader) verify(seq uint64, resp *wire.Fetched) error {
 	return nil
 }
 
-// handlePartition handles one partition of a response. The data is discarded if the
-// partition is inactive or its fetch position has changed. The leader resends it when the
+// handlePartition handles one partition of a response. The data is discarded if the partition is no longer
+// fetchable, or if the position that was sent is no longer the one wanted. The leader resends it when the
 // partition is next listed in a request.
 func (k *link) handlePartition(f *Fetcher, p *wire.FetchedPartition, now clock.Instant, out *Out) {
 	if !k.active() || !k.sent.same(k.want) {
@@ -131,10 +134,12 @@ func (k *link) handlePartition(f *Fetcher, p *wire.FetchedPartition, now clock.I
 	moved := len(p.Batches) > 0 || p.Diverging.Epoch != record.NoEpoch
 	switch {
 	case p.Err != nil || p.Bad != nil && !moved:
+		// Back off after an error, or after an invalid batch if no valid one preceded it.
 		k.failures++
 		k.retryAt = now.Add(f.backoff(k.failures))
 		f.retries.Add(k.retryAt, k)
 	case moved:
+		// Stop fetching until the caller has applied the response and passed the new position to Follow.
 		k.failures, k.awaitingFollow = 0, true
 		// Let the other partitions go first in the next full fetch, so that none starves.
 		k.leader.order.MoveToBack(&k.orderLink)

@@ -9,8 +9,8 @@
 // A Fetch waits at the leader for up to Config.MaxWait. If another partition
 // becomes fetchable meanwhile and no response arrives within Config.NudgeAfter,
 // the fetcher sends an empty sessionless Fetch, repeated every
-// Config.MaxBackoff. A leader completes a node's delayed Fetch when another
-// arrives from that node.
+// Config.MaxBackoff. This is called a nudge: a leader completes a node's delayed
+// Fetch when another arrives from that node.
 //
 // A Fetch without a response may or may not have been processed, so the session
 // is reset. Unresponsive leaders and failed partitions are retried with
@@ -129,23 +129,24 @@ type Stats struct {
 	Fetches     int64 // Fetch requests sent, excluding nudges
 	FullFetches int64 // those that were full fetches
 	Named       int64 // partitions listed in requests
-	Forgotten   int64
+	Forgotten   int64 // partitions that requests removed from their session
 	Answered    int64 // partitions listed in responses
-	Nudges      int64
+	Nudges      int64 // empty Fetch requests sent to complete a delayed one
 	Failures    int64 // fetches without a usable response
 }
 
-// Fetcher fetches the partitions that a node follows.
+// Fetcher fetches the partitions that a node follows. It has a leader, which holds the fetch session, for
+// each node that it fetches from, and a link for each partition in such a session.
 //
-// Invariants: links has the link of each followed partition, and none that is removed.
-// leaders is sorted by node id.
+// Invariants: links has the link of each followed partition, and none that is removed. leaders is sorted by
+// node id.
 type Fetcher struct {
 	cfg     Config
-	epoch   metadata.BrokerEpoch
+	epoch   metadata.BrokerEpoch // of this node, or -1
 	links   map[storage.LogID]*link
 	leaders []*leader
-	retries clock.Deadlines[*link]
-	seq     uint64
+	retries clock.Deadlines[*link] // when the backoffs of failed partitions end
+	seq     uint64                 // the number of the latest call
 
 	Stats Stats
 }
@@ -162,6 +163,8 @@ func (f *Fetcher) Register(epoch metadata.BrokerEpoch) { f.epoch = epoch }
 func (f *Fetcher) Follow(p Follow, now clock.Instant) {
 	old := f.links[p.Log]
 	if old != nil && old.leader.node != p.Leader {
+		// The leader has changed. Here and below, link.changed queues the update of the leader's session,
+		// which in this case removes the partition.
 		delete(f.links, p.Log)
 		old.leader.leave(old)
 		old.changed(f, now)
@@ -173,9 +176,12 @@ func (f *Fetcher) Follow(p Follow, now clock.Instant) {
 	k := f.leader(p.Leader).follow(p.Log)
 	f.links[p.Log] = k
 	at := positionOf(p)
+	// want is the position to fetch from, and sent the one in the leader's session. A new position ends any
+	// backoff.
 	if !k.want.same(at) {
 		k.failures, k.retryAt = 0, 0
-		// A partition that returns to its position needs a response to know that the logs still match.
+		// If the partition returns to the position that the session already has, the next Fetch would omit
+		// it. List it anyway, because only a response shows that the logs still match.
 		k.needsResend = k.needsResend || k.inSession && k.sent.same(at)
 	}
 	k.want, k.paused, k.awaitingFollow = at, p.Paused, false
@@ -194,6 +200,7 @@ func (f *Fetcher) leader(node metadata.NodeID) *leader {
 // Answer handles the result of a call: a response, or the error that prevented one.
 func (f *Fetcher) Answer(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Out) {
 	for _, l := range f.leaders {
+		// The response to a nudge matches no leader's inFlight, and so is ignored.
 		if l.node != from || l.inFlight != seq {
 			continue
 		}
@@ -227,6 +234,7 @@ func (f *Fetcher) Wake(now clock.Instant, out *Out) {
 		if !ok {
 			break
 		}
+		// Entries of retries are never cancelled, so check that this backoff still applies.
 		if k.retryAt != 0 && k.retryAt <= now {
 			k.retryAt = 0
 			k.changed(f, now)
@@ -237,9 +245,11 @@ func (f *Fetcher) Wake(now clock.Instant, out *Out) {
 			l.send(f, now, out)
 		}
 	}
+	// Forget the leaders that have no partitions, call or session left.
 	f.leaders = slices.DeleteFunc(f.leaders, (*leader).done)
 }
 
+// call adds the version and this node's identity to a request, queues it in out, and returns its number.
 func (f *Fetcher) call(to metadata.NodeID, req *kmsg.FetchRequest, out *Out) uint64 {
 	f.seq++
 	req.Version = fetchVersion

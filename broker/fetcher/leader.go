@@ -38,9 +38,9 @@ type leader struct {
 	closing      bool          // it closes the session, because no partition is followed
 	nudgeAt      clock.Instant // when to interrupt it, or 0
 
-	failures      int
-	retryAt       clock.Instant
-	failureLogged bool // a failure was logged, and no fetch has succeeded since
+	failures      int           // consecutive fetches without a usable response
+	retryAt       clock.Instant // no Fetch is sent before this time
+	failureLogged bool          // a failure was logged, and no fetch has succeeded since
 }
 
 // follow marks a partition as followed from this leader and returns its link.
@@ -59,7 +59,8 @@ func (l *leader) follow(log storage.LogID) *link {
 	return k
 }
 
-// leave marks a partition as no longer followed from this leader.
+// leave marks a partition as no longer followed from this leader. Its link stays until the next Fetch,
+// which must remove the partition from the session.
 func (l *leader) leave(k *link) {
 	k.removed, k.retryAt, k.failures = true, 0, 0
 	l.followed--
@@ -85,6 +86,7 @@ func (l *leader) nextWake() clock.Instant {
 	case l.active > 0:
 		return l.retryAt
 	case l.followed == 0:
+		// No partition is left, so the session can be closed and the leader forgotten at once.
 		return 0
 	}
 	return clock.Never
@@ -122,9 +124,9 @@ func (l *leader) fetch(f *Fetcher, out *Out) {
 	l.inFlight = f.call(l.node, req, out)
 }
 
-// nudge makes the leader complete the delayed Fetch. It is repeated until the response
-// arrives: if the leader's machine lost power, only sending more data reveals that the
-// connection is broken.
+// nudge sends an empty Fetch without a session, which makes the leader complete the delayed Fetch in
+// flight. It is repeated until the response arrives: if the leader's machine lost power, only sending more
+// data reveals that the connection is broken.
 func (l *leader) nudge(f *Fetcher, now clock.Instant, out *Out) {
 	assert.Reached("fetcher: delayed fetch interrupted")
 	l.nudgeAt = now.Add(f.cfg.MaxBackoff)
@@ -147,7 +149,8 @@ func (l *leader) closed() {
 	l.closing, l.sessionID, l.sessionEpoch = false, 0, fullEpoch
 }
 
-// addAll lists every active partition, for a full fetch.
+// addAll lists every active partition, for a full fetch. That replaces the session, so every link is up to
+// date afterwards, and the removed ones can be dropped.
 func (l *leader) addAll(n *requestBuilder) {
 	for k := l.order.Front(); k != nil; {
 		next := k.orderLink.Next()
@@ -170,6 +173,8 @@ func (l *leader) addChanged(n *requestBuilder) {
 	for _, k := range l.dirty {
 		k.dirty = false
 		switch {
+		// Fetchable, but the session lacks the partition or its wanted position, or a response must be
+		// resent.
 		case k.active() && !k.settled():
 			k.sent, k.inSession, k.needsResend = k.want, true, false
 			n.add(k)

@@ -34,10 +34,10 @@ func (p fetchPosition) same(q fetchPosition) bool {
 type link struct {
 	leader         *leader
 	log            storage.LogID
-	want           fetchPosition
-	removed        bool // no longer followed from this leader
-	paused         bool // set by the last Follow
-	awaitingFollow bool // the last response changed the log; wait for the new position
+	want           fetchPosition // from the last Follow: where to fetch next
+	removed        bool          // no longer followed from this leader
+	paused         bool          // set by the last Follow
+	awaitingFollow bool          // the last response changed the log; wait for the new position
 
 	failures int           // consecutive errors
 	retryAt  clock.Instant // after an error; 0 if it is not backing off
@@ -46,8 +46,8 @@ type link struct {
 	inSession    bool          // the leader's session includes the partition
 	needsResend  bool          // the leader must send its last response for the partition again
 	counted      bool          // included in leader.active
-	dirty        bool
-	lastResponse uint64 // call number of the last response that listed the partition
+	dirty        bool          // queued in leader.dirty, for the next Fetch to update the session
+	lastResponse uint64        // call number of the last response that listed the partition
 
 	orderLink list.Link[link] // in the leader's order
 }
@@ -55,7 +55,9 @@ type link struct {
 // active reports whether the partition is fetchable.
 func (k *link) active() bool { return !k.removed && !k.paused && !k.awaitingFollow && k.retryAt == 0 }
 
-// settled reports whether the link is up to date in the leader's session.
+// settled reports whether the link is up to date in the leader's session: a fetchable partition is in it at
+// the wanted position, and any other is not in it. A removed link is never settled, because the next Fetch
+// must still drop it.
 func (k *link) settled() bool {
 	if !k.active() {
 		return !k.inSession && !k.removed
@@ -63,7 +65,8 @@ func (k *link) settled() bool {
 	return k.inSession && k.sent == k.want && !k.needsResend
 }
 
-// changed must be called after any change that can affect active or settled.
+// changed must be called after any change that can affect active or settled. It updates the leader's count
+// of fetchable partitions, and queues the link for the next Fetch unless it is settled.
 func (k *link) changed(f *Fetcher, now clock.Instant) {
 	l := k.leader
 	if a := k.active(); a != k.counted {
@@ -81,6 +84,8 @@ func (k *link) changed(f *Fetcher, now clock.Instant) {
 		k.dirty = true
 		l.dirty = append(l.dirty, k)
 	}
+	// The Fetch in flight may wait long at the leader, without this partition's update. Schedule a nudge, a
+	// request that makes the leader complete it.
 	if k.active() && l.inFlight != 0 && l.nudgeAt == 0 {
 		l.nudgeAt = now.Add(f.cfg.NudgeAfter)
 	}

@@ -27,8 +27,9 @@ type Config struct {
 	// Timeout is how long a request waits for a controller to be elected, unless
 	// it has a shorter time limit of its own.
 	Timeout time.Duration
-	// Glance is the shorter timeout of two requests: DescribeQuorum, which the broker can
-	// serve without a controller, and automatic topic creation, which the client retries.
+	// Glance is a shorter timeout, for two requests that need not wait for an election: DescribeQuorum,
+	// which the broker can serve without a controller, and automatic topic creation, which the client
+	// retries.
 	Glance time.Duration
 	// Grace extends the timeout of a request in flight, so that the controller's own timeout
 	// response can arrive first.
@@ -72,7 +73,7 @@ type Answer struct {
 type pendingRequest struct {
 	asker   Asker
 	request kmsg.Request  // as it is sent
-	inner   *wire.Request // the client's request if request is an Envelope, else nil
+	inner   *wire.Request // the client's request if request is an Envelope; nil for the broker's own
 	// timeoutAt ends the wait for a controller. A request in flight gets Config.Grace more.
 	timeoutAt clock.Instant
 	// applyDeadline ends the wait for the image.
@@ -89,8 +90,8 @@ type pendingRequest struct {
 type Table struct {
 	cfg        Config
 	controller metadata.NodeID
-	applied    metadata.Offset
-	seq        uint64
+	applied    metadata.Offset   // the offset that the local metadata image has reached
+	seq        uint64            // the number of the latest call
 	pending    []*pendingRequest // oldest first
 }
 
@@ -108,6 +109,7 @@ func (t *Table) Request(r *wire.Request, asker Asker, now clock.Instant, out *Ou
 func (t *Table) Ask(req kmsg.Request, asker Asker, now clock.Instant, out *Out) {
 	p := &pendingRequest{asker: asker, request: req, applyDeadline: now.Add(t.cfg.Timeout)}
 	p.timeoutAt = p.applyDeadline
+	// The broker's own CreateTopics is an automatic topic creation.
 	if _, ok := req.(*kmsg.CreateTopicsRequest); ok {
 		p.timeoutAt = now.Add(t.cfg.Glance)
 	}
@@ -155,14 +157,17 @@ func (t *Table) Leader(node metadata.NodeID, out *Out) {
 func (t *Table) Answer(seq uint64, resp any, err error, now clock.Instant, out *Out) {
 	i := slices.IndexFunc(t.pending, func(p *pendingRequest) bool { return p.seq == seq })
 	if i < 0 {
-		return
+		return // the request has timed out, or was sent again under another number
 	}
 	p := t.pending[i]
 	p.seq = 0
 	response, _ := resp.(kmsg.Response)
 	if e, ok := response.(*kmsg.EnvelopeResponse); ok && p.inner != nil {
+		// The controller tags the Envelope with the offset that the local image must reach.
 		response, p.offset, err = wire.Unwrap(e, p.inner.Body)
 	}
+	// Retry if the request was certainly not applied: the node is not the controller, as the response or
+	// the error says, or a client's request was never sent.
 	if (err == nil && notController(response)) || code(err) == code(metadata.ErrNotController) || p.inner != nil && errors.Is(err, wire.ErrNotSent) {
 		p.retryAt = min(now.Add(t.cfg.RetryAfter), p.timeoutAt)
 		return
@@ -238,10 +243,13 @@ func (t *Table) Wake(now clock.Instant, out *Out) {
 	for _, p := range t.pending {
 		switch {
 		case p.seq != 0 && now >= p.timeoutAt.Add(t.cfg.Grace):
+			// The call in flight has timed out.
 			p.seq, p.completed, p.result = 0, true, Answer{Asker: p.asker, Err: timeoutError(p.inner)}
-		case p.seq != 0 || now < p.retryAt:
+		case p.seq != 0 || now < p.retryAt: // not due yet
 		case p.completed:
-			p.offset = 0 // the image lags too far; the response is valid anyway
+			// The image has not caught up by applyDeadline. The response is valid anyway, so let deliver
+			// return it.
+			p.offset = 0
 		case now >= p.timeoutAt:
 			p.completed, p.result = true, Answer{Asker: p.asker, Err: metadata.ErrNotController}
 		default:

@@ -23,7 +23,7 @@ var ErrStarting = fmt.Errorf("%w: this node has not loaded the users and ACLs ye
 // ErrNodePassword is the error for a client that presents a password meant for nodes.
 var ErrNodePassword = errors.New("the password in the JAAS entry admits nodes only, and is not this user's current password")
 
-// staleSession bounds the session of a node that was admitted by a stale credential.
+// staleSession bounds the session of a node whose password may be out of date (Login.Stale).
 const staleSession = 10 * time.Second
 
 // Gate is the admission rules of one listener. The zero value admits every valid login.
@@ -63,6 +63,9 @@ type Session struct {
 }
 
 // Admit decides a login. limit is connections.max.reauth.ms, or zero for none.
+//
+// A stale login admits only a node. A client must wait until its password can be checked against the
+// replayed metadata.
 func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
 	s, notNode := Session{Lifetime: shorter(l.Lifetime, limit)}, g.CheckNode(l.Principal)
 	switch {
@@ -71,8 +74,11 @@ func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
 	case notNode != nil && g.NodesOnly:
 		return Session{}, notNode
 	case l.Stale && !l.NodePassword:
+		// Nodes must connect in order to replay the metadata log, so admit this one, but only briefly: its
+		// password may have been changed.
 		s.NotClient, s.Lifetime, s.Provisional = ErrStarting, shorter(s.Lifetime, staleSession), true
 	case l.Stale:
+		// The password is that of the JAAS entry, which does not depend on the metadata log.
 		s.NotClient = ErrStarting
 	case l.NodePassword:
 		s.NotClient = ErrNodePassword

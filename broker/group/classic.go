@@ -61,8 +61,9 @@ type classic struct {
 	// never had a leader. Its record names none, and a coordinator that loads such a
 	// record starts a rebalance.
 	downgraded bool
-	// leaderUnaware means that the leader is a static member that may have restarted
-	// without learning that it leads. See classic_new_partitions.go.
+	// leaderUnaware means that the leader is a static member that may have restarted without learning that
+	// it leads. The coordinator then watches for new partitions on its behalf; see
+	// classic_new_partitions.go.
 	leaderUnaware bool
 
 	state classicState
@@ -86,9 +87,9 @@ type classic struct {
 	topics     map[string]struct{} // the members' subscribed topics; nil if unknown
 	rebalances []wire.Rebalance    // the most recent, oldest first
 
-	// deadline is when the current phase times out, or Never. In classicPreparing the join
-	// phase then ends; in later states, members with syncPending are removed.
-	// Invariant: unless deadline is Never, the heap has a timer at timerAt <= deadline.
+	// deadline is when the current phase times out, or Never. In classicPreparing the join phase then ends;
+	// in later states, members with syncPending are removed. timerAt is when the group's entry in the
+	// shard's timer heap fires. Invariant: unless deadline is Never, timerAt <= deadline.
 	deadline, timerAt clock.Instant
 	newMemberAdded    bool          // a member joined during the current initial delay
 	delayRemaining    time.Duration // how much further the initial delay may be extended
@@ -116,9 +117,9 @@ type classicMember struct {
 	join        waiter // the deferred JoinGroup; only in classicPreparing
 	sync        waiter // the deferred SyncGroup; only in classicCompleting
 
-	// deadline is when the member's session expires unless it is renewed.
-	// Invariant: a member that is new or has no deferred request has a timer in the heap at
-	// timerAt <= deadline.
+	// deadline is when the member's session expires unless it is renewed, and timerAt is when its entry in
+	// the shard's timer heap fires. Invariant: a member that is new or has no deferred request has such an
+	// entry, and timerAt <= deadline.
 	deadline, timerAt clock.Instant
 }
 
@@ -126,7 +127,7 @@ type classicMember struct {
 type waiter struct {
 	caller  wire.Caller
 	version int16
-	waiting bool
+	waiting bool // false only in the zero value
 }
 
 const (
@@ -284,6 +285,8 @@ func (g *classic) checkInvariants() {
 		assert.That(g.byID[m.id] == m && !m.pending && !m.removed && m.group == g, "group: member is missing from the index")
 		assert.That(!m.join.waiting || g.state == classicPreparing, "group: pending JoinGroup outside a rebalance")
 		assert.That(!m.sync.waiting || g.state == classicCompleting && !m.syncPending, "group: pending SyncGroup outside CompletingRebalance")
+		// A member needs a session timer unless it waits for a SyncGroup response, or for a JoinGroup
+		// response other than its first.
 		assert.That(m.join.waiting && !m.isNew || m.sync.waiting || m.timerAt <= m.deadline && m.timerAt != clock.Never,
 			"group: idle member has no session deadline")
 		for _, p := range m.protocols {

@@ -49,8 +49,11 @@ func (s *Shard) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.Descri
 	out.reply(c, resp)
 }
 
+// describe fills in a group's description. The protocol and the members' metadata for it are reported only
+// while the group is stable.
 func (g *classic) describe(d *kmsg.DescribeGroupsResponseGroup) {
 	d.State, d.ProtocolType = g.state.String(), g.protocolType
+	// pawl adds the recent rebalances and their causes to the response, as a tagged field.
 	wire.PutRebalances(&d.UnknownTags, g.rebalances)
 	if g.state == classicStable {
 		d.Protocol = g.protocol

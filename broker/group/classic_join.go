@@ -12,7 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file handles JoinGroup, the first phase of a classic group's rebalance.
+// This file handles JoinGroup, the first phase of a classic group's rebalance. A member's response is
+// usually deferred until that phase ends; a waiter identifies the request meanwhile. A pending member has
+// been given an id, but has not joined with it yet (KIP-394).
 
 // joinRequest is a JoinGroup request with its caller and time of arrival.
 type joinRequest struct {
@@ -28,6 +30,8 @@ func init() {
 	})
 }
 
+// joinGroup passes a JoinGroup to the classic or consumer group with its id, or to a new classic group.
+// dropIfUnused removes a group that the request leaves without members and without a record.
 func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRequest, at Moment, out *Out) {
 	req := joinRequest{body, waiter{c, body.Version, true}, r.ClientID, r.ClientHost, at}
 	if req.host != "" {
@@ -54,12 +58,13 @@ func (s *Shard) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRe
 		req.from.rejectJoin(body.MemberID, wire.ErrInconsistentProtocol, out)
 		return
 	}
+	// The group is new, so it cannot know a member id.
 	if body.MemberID != "" {
 		req.from.rejectJoin(body.MemberID, wire.ErrUnknownMember, out)
 		return
 	}
 	g := newClassic(s, body.Group)
-	g.live = true
+	g.live = true // replay of the group's records must not overwrite its state
 	g.join(req, out)
 	g.dropIfUnused()
 }
@@ -93,6 +98,7 @@ func (s *Shard) validateJoin(req joinRequest) error {
 func (g *classic) join(req joinRequest, out *Out) {
 	m := g.byID[req.MemberID]
 	if !g.acceptsMember(m, req) {
+		// The group is full. Remove the rejected member, so that the join phase does not wait for it.
 		if m != nil {
 			g.remove(m)
 			g.maybeCompleteJoin(req.at, out)
@@ -106,12 +112,14 @@ func (g *classic) join(req joinRequest, out *Out) {
 	}
 	switch {
 	case req.MemberID == "":
+		// A consumer group with this id has no members, or joinGroup would have chosen it. Delete it.
 		if empty := g.shard.consumer[g.id]; empty != nil {
 			empty.tombstone(out)
 		}
 		g.shard.classic[g.id] = g
 		g.joinWithoutID(req, out)
 	case m != nil && m.pending && req.InstanceID == nil:
+		// The client joins again with the id that MEMBER_ID_REQUIRED gave it.
 		g.addMember(m, req, out)
 	default:
 		m, err := g.validateMember(req.MemberID, req.InstanceID)
@@ -168,9 +176,11 @@ func (g *classic) addMember(m *classicMember, req joinRequest, out *Out) {
 		g.protocolType = req.ProtocolType
 	}
 	g.add(m)
+	// If the group's last record has this instance id under another member id, update the record.
 	g.persistStaticMemberID(m, out)
 	m.expireAfter(newMemberJoinTimeout, req.at)
 	if g.state == classicPreparing {
+		// This extends the delay of an initial rebalance (KIP-134).
 		g.newMemberAdded = true
 	}
 	req.deferResponse(m, out)
@@ -191,9 +201,11 @@ func (g *classic) rejoin(m *classicMember, req joinRequest, out *Out) {
 		// The leader may need to reassign for a reason that the coordinator cannot see.
 		reason = "leader rejoined"
 	default:
+		// Nothing has changed, so the member probably missed its response. Send it again.
 		g.replyJoin(m, req.from, false, out)
 		return
 	}
+	// Replace the member's old protocols with its new ones in the group's counts.
 	g.countProtocols(m.protocols, -1)
 	req.applyTo(m)
 	g.countProtocols(m.protocols, 1)
@@ -201,10 +213,13 @@ func (g *classic) rejoin(m *classicMember, req joinRequest, out *Out) {
 	g.rebalanceOrComplete(req.cause(reason, m), req.at, out)
 }
 
-// replaceStaticMember gives a restarted static member a new member id, and fences the old one.
+// replaceStaticMember gives a restarted static member a new member id, and fences the old one. If possible,
+// the new member inherits the old one's assignment without a rebalance.
 //
 // Source: KIP-345.
 func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *Out) {
+	// before is the old member's subscription. If it lists owned partitions that the member was then not
+	// assigned, a cooperative rebalance is half done, and only another rebalance assigns those partitions.
 	before := old.metadata(g.protocol)
 	keepsAssignment := g.protocolType != consumerProtocolType || !hasRevokedPartitions(before, old.assignment)
 	m := newClassicMember(g, g.shard.newMemberID(req))
@@ -228,8 +243,9 @@ func (g *classic) replaceStaticMember(old *classicMember, req joinRequest, out *
 	old.removed, old.protocols, old.assignment = true, nil, nil
 	m.renewSession(req.at)
 
-	// Only a stable group can avoid a rebalance: a leader that is computing assignments does
-	// not know the new id.
+	// Avoid a rebalance if the group would select the same protocol, the member subscribes to the same
+	// topics, and the group's record fits in a batch. The group must also be stable, because a leader that
+	// is computing assignments does not know the new id.
 	if g.state == classicStable && keepsAssignment && g.selectProtocol() == g.protocol && g.sameSubscription(before, m) {
 		if r := g.record(); r.bytesInBatch() <= g.shard.maxBatchBytes() {
 			g.appendRecord(r, out)
@@ -252,9 +268,9 @@ func (g *classic) sameSubscription(before []byte, m *classicMember) bool {
 	return g.protocolType != consumerProtocolType || sameTopics(before, m.metadata(g.protocol))
 }
 
-// replyToReplacement responds to a static member that keeps its assignment. Before version 9,
-// which has SkipAssignment, a leader is told that its old id leads. It would otherwise compute
-// assignments that no member receives.
+// replyToReplacement responds to a static member that keeps its assignment. A leader must not compute
+// assignments now, because no member would receive them. From version 9, SkipAssignment tells it so. Before
+// that, it is told that its old id leads. It then acts as a follower, which leaderUnaware records.
 //
 // Source: KIP-814.
 func (g *classic) replyToReplacement(m *classicMember, old string, wasLeader bool, w waiter, out *Out) {
@@ -341,6 +357,7 @@ func (s *Shard) newMemberID(req joinRequest) string {
 	for i := range b {
 		b[i] = byte(s.rng.Uint32())
 	}
+	// Set the version (4) and variant bits of the UUID.
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	h := hex.EncodeToString(b[:])
 	return name + "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]

@@ -51,6 +51,9 @@ func (s *Shard) leave(group string, members []kmsg.LeaveGroupRequestMember, at M
 func (g *classic) leave(members []kmsg.LeaveGroupRequestMember, at Moment, out *Out) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	cause := rebalanceCause{reason: "member left"}
+	// leaving collects the full members, which are removed together below. A pending member, which has an
+	// id but has not joined with it (KIP-394), is removed at once and starts no rebalance. left is whether
+	// a member of either kind has left.
 	leaving := make(map[*classicMember]struct{}, len(members))
 	left := false
 	for i := range members {

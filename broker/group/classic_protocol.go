@@ -133,6 +133,8 @@ func (g *classic) updateSubscribedTopics() {
 //
 // Source: ConsumerProtocolSubscription.json.
 func eachTopic(b []byte, do func(name []byte)) bool {
+	// The prefix is an int16 version and an int32 topic count, neither of them negative. Each topic follows
+	// as an int16 length and its name.
 	if len(b) < 6 || int16(binary.BigEndian.Uint16(b)) < 0 {
 		return false
 	}
@@ -158,6 +160,7 @@ func eachTopic(b []byte, do func(name []byte)) bool {
 // sameTopics reports whether two subscriptions have the same topics, or either cannot be
 // decoded. It ignores their other fields, which change with every generation.
 func sameTopics(a, b []byte) bool {
+	// topics has the topics of a. The value is whether b has the topic too.
 	topics := map[string]bool{}
 	if !eachTopic(a, func(name []byte) { topics[string(name)] = false }) {
 		return true

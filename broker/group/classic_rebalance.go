@@ -10,7 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// This file runs the join phase of a classic group's rebalance, and keeps the history of its causes.
+// This file runs the join phase of a classic group's rebalance, and keeps the history of its causes. A
+// member has rejoined if its JoinGroup response is deferred (join.waiting). An initial rebalance is that
+// of a group that was empty; it waits for group.initial.rebalance.delay.ms, so that more members can join.
 
 const (
 	maxRebalanceHistory  = 5
@@ -88,6 +90,8 @@ func (g *classic) maybeCompleteJoin(at Moment, out *Out) {
 // prepareRebalance starts the join phase of a new generation.
 func (g *classic) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
 	for _, m := range g.members {
+		// Abandon the sync phase. A session does not expire while a request is deferred, so restart it for
+		// a member whose SyncGroup is rejected here.
 		g.clearPendingSync(m)
 		if m.failPendingSync(wire.ErrRebalanceInProgress, out) {
 			m.renewSession(at)
@@ -106,6 +110,7 @@ func (g *classic) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
 		}
 		return
 	}
+	// Start the initial delay. Members that join during it extend it, up to the rebalance timeout in total.
 	g.newMemberAdded = false
 	g.delayRemaining = max(g.rebalanceTimeout()-g.shard.cfg.InitialDelay, 0)
 	g.setDeadline(g.shard.cfg.InitialDelay, at)
@@ -115,6 +120,7 @@ func (g *classic) prepareRebalance(cause rebalanceCause, at Moment, out *Out) {
 // static members stay until their sessions expire. The remaining members form the next
 // generation.
 func (g *classic) completeJoin(at Moment, out *Out) {
+	// Both flags describe the leader of the generation that ends.
 	g.downgraded, g.leaderUnaware = false, false
 	g.deadline = clock.Never
 	late := g.removeFunc(func(m *classicMember) bool { return !m.join.waiting && m.instance == nil })
@@ -127,6 +133,7 @@ func (g *classic) completeJoin(at Moment, out *Out) {
 		g.updateSubscribedTopics()
 		g.transition(classicEmpty, at)
 		g.appendRecord(g.record(), out)
+		// Start the retention period of the group's offsets.
 		g.shard.markEmpty(g.id, at)
 		g.log(out, slog.LevelInfo, "group is empty", slog.Int("generation", int(g.generation)))
 		return
@@ -143,6 +150,7 @@ func (g *classic) completeJoin(at Moment, out *Out) {
 	g.transition(classicCompleting, at)
 	g.log(out, slog.LevelInfo, "group generation started", slog.Int("generation", int(g.generation)),
 		slog.Int("members", len(g.members)), slog.String("protocol", g.protocol), slog.String("leader", g.leader.id))
+	// Send the deferred JoinGroup responses. Every member must then send SyncGroup by the deadline.
 	for _, m := range g.members {
 		if m.join.waiting {
 			w := m.join

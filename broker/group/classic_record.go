@@ -31,6 +31,7 @@ func (g *classic) record() Record {
 	if g.leader != nil {
 		v.Protocol, v.Leader = &g.protocol, &g.leader.id
 	}
+	// An empty leader id marks a generation that was converted from a consumer group and has had no leader.
 	if g.downgraded {
 		v.Leader = new(string)
 	}
@@ -45,7 +46,8 @@ func (g *classic) record() Record {
 	return Record{encodeClassicKey(g.id), v.AppendTo(nil)}
 }
 
-// bytesInBatch is an upper bound on the size of a batch that holds only r.
+// bytesInBatch is an upper bound on the size of a batch that holds only r. The 100 bytes cover the headers
+// of the batch and of the record.
 func (r Record) bytesInBatch() int { return len(r.Key) + len(r.Value) + 100 }
 
 // dropClassic removes a classic group from the shard, if it exists, and disables its members'
@@ -78,6 +80,7 @@ func (k classicKey) replay(s *Shard, value []byte) error {
 		if assert.Slow && (g.state == classicStable || g.state == classicEmpty) {
 			g.checkMatchesRecord(value)
 		}
+		// Keep the static members' recorded ids up to date, for persistStaticMemberID.
 		if len(g.instances) > 0 || len(g.recordedIDs) > 0 {
 			decoded, err := decodeClassic(s, k.group, value)
 			if err != nil {
@@ -90,9 +93,10 @@ func (k classicKey) replay(s *Shard, value []byte) error {
 	return nil
 }
 
-// persistStaticMemberID rewrites the group's last record with the new member id of a static
-// member. It changes nothing else, because the live state is not stable. Without this record, a
-// new coordinator would fence the member, which is fatal to the client.
+// persistStaticMemberID rewrites the group's last record with the new member id of a static member, if the
+// record has the member under another id. It changes nothing else, because the group is about to rebalance
+// and only stable or empty generations are recorded. Without this record, a new coordinator would fence the
+// member, which is fatal to the client.
 func (g *classic) persistStaticMemberID(m *classicMember, out *Out) {
 	if m.instance == nil {
 		return
@@ -143,6 +147,7 @@ func decodeClassic(s *Shard, id string, value []byte) (*classic, error) {
 	if err := v.ReadFrom(value); err != nil {
 		return nil, fmt.Errorf("%w: classic group: %w", errMalformed, err)
 	}
+	// Version 4 is never written, but can be read: it is version 3 in the flexible encoding.
 	if v.Version < 0 || v.Version > 4 {
 		return nil, fmt.Errorf("%w: classic group of version %d", errUnknownKey, v.Version)
 	}

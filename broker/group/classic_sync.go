@@ -22,6 +22,8 @@ func init() {
 }
 
 func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
+	// w identifies the request, so that the group can respond later. A consumer group (KIP-848) also
+	// implements classicAPI, for its members of the classic protocol.
 	w := waiter{c, body.Version, true}
 	if g, ok := s.lookup(body.Group).(classicAPI); ok {
 		g.sync(w, body, at, out)
@@ -30,6 +32,9 @@ func (s *Shard) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRe
 	w.rejectSync(cmp.Or[error](validateSyncRequest(body), wire.ErrUnknownMember), out)
 }
 
+// sync handles a SyncGroup. While the group waits for the leader's assignments (classicCompleting), the
+// response is deferred until the leader's own request brings them. In a stable group the member gets its
+// assignment at once.
 func (g *classic) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *Out) {
 	m, err := g.validateSync(body)
 	if err != nil {
@@ -76,6 +81,7 @@ func (g *classic) validateSync(body *kmsg.SyncGroupRequest) (*classicMember, err
 	switch {
 	case err != nil:
 		return nil, err
+	// The protocol type and name must match the group's, if the request states them.
 	case body.ProtocolType != nil && *body.ProtocolType != g.protocolType || g.protocol != "" && body.Protocol != nil && *body.Protocol != g.protocol:
 		return nil, wire.ErrInconsistentProtocol
 	}
@@ -109,6 +115,7 @@ func (g *classic) applyAssignment(body *kmsg.SyncGroupRequest, at Moment, out *O
 		}
 	}
 	r := g.record()
+	// The group's record, with all assignments, must fit in one batch. Otherwise the generation fails.
 	if r.bytesInBatch() > g.shard.maxBatchBytes() {
 		g.log(out, slog.LevelError, "group metadata exceeds the maximum record size", slog.Int("bytes", len(r.Value)), slog.Int("max_bytes", g.shard.maxBatchBytes()))
 		for _, m := range g.members {
@@ -179,6 +186,7 @@ func (s *Shard) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRe
 	out.reply(c, resp)
 }
 
+// heartbeat renews a member's session. During the join phase, its error tells the member to rejoin.
 func (g *classic) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	m, err := g.validateGeneration(body.MemberID, body.InstanceID, body.Generation)
 	if err != nil {

@@ -26,6 +26,8 @@ func (m *classicMember) expireAfter(d time.Duration, at Moment) {
 	}
 }
 
+// scheduleTimer adds a timer for m's deadline, but at most maxTimerDelay ahead, so that the timers of
+// removed members leave the heap soon. due adds the next one if the deadline is later.
 func (m *classicMember) scheduleTimer(at Moment) {
 	m.timerAt = min(m.deadline, at.Now.Add(maxTimerDelay))
 	m.group.shard.timer.Add(m.timerAt, m)
@@ -42,11 +44,15 @@ func (m *classicMember) due(_ *Shard, at Moment, out *Out) {
 		return
 	}
 	m.timerAt = clock.Never
+	// A member cannot send heartbeats while its JoinGroup or SyncGroup is deferred, so it does not expire.
+	// A new member does: its client does not know its id yet, and may have retried as another member.
 	if !m.isNew && (m.join.waiting || m.sync.waiting) {
 		return // the response will renew the session
 	}
 	g := m.group
 	if m.pending {
+		// The client was given this id but never joined with it (KIP-394). The join phase may have been
+		// waiting for it.
 		g.log(out, slog.LevelDebug, "pending member id expired", slog.String("member", m.id))
 		g.remove(m)
 		if g.state == classicPreparing {
@@ -111,6 +117,7 @@ func (g *classic) due(s *Shard, at Moment, out *Out) {
 	case g.state == classicPreparing:
 		g.completeJoin(at, out)
 	default:
+		// Some members have not sent SyncGroup in time.
 		g.expireSync(at, out)
 	}
 	g.dropIfUnused()
@@ -152,6 +159,7 @@ func (emptyClassicCheck) due(s *Shard, at Moment, out *Out) {
 	// Use at most half a batch, to leave room for the records of other timers.
 	wait, size := s.emptyCheckInterval(), 0
 	for i, id := range ids {
+		// A record without a value is a tombstone. If it does not fit, the check continues in a second.
 		r := Record{Key: encodeClassicKey(id)}
 		if size += r.bytesInBatch(); size > s.cfg.MaxRecordBytes/2 && i > 0 {
 			wait = time.Second

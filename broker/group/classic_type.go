@@ -36,6 +36,7 @@ func (t *classicGroups) loaded(s *Shard, at Moment, out *Out) {
 		if g.state == classicEmpty {
 			g.restoreEmptySince(at)
 		}
+		// A generation that was converted from a consumer group has never had a leader.
 		if g.downgraded {
 			g.prepareRebalance(rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
 		} else if len(g.members) > s.cfg.MaxSize {

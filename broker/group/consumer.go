@@ -29,7 +29,8 @@ type consumer struct {
 	shard *Shard
 	id    string
 
-	// Durable state, which only replay changes.
+	// Durable state, which only replay changes. Names such as groupKey and memberKey are the kinds of
+	// record that store it; see consumer_record.go.
 	exists          bool                           // a record of the group has been replayed
 	epoch           int32                          // the group epoch
 	targetEpoch     int32                          // the epoch of the target assignment; at most epoch
@@ -40,12 +41,13 @@ type consumer struct {
 
 	hasEpoch, hasTarget bool // whether groupKey and targetEpochKey have a value
 
-	// epochTimestamp is the timestamp of the groupKey record that was loaded, if positive. The
-	// last member's departure writes that record.
+	// epochTimestamp is the timestamp of the groupKey record that was loaded, if positive. The last
+	// member's departure writes that record, so for an empty group this is when it became empty.
 	epochTimestamp record.Timestamp
 
-	// loading is set until the end of the log. Members may meanwhile share a partition or an
-	// instance id, so owners and instances are unreliable until reindex.
+	// loading is set until the log has been replayed to its end. In a compacted log, members may meanwhile
+	// appear to share a partition or an instance id, so owners and instances are unreliable until reindex
+	// rebuilds them.
 	loading bool
 
 	// Indexes of members, which replaceMember maintains.
@@ -151,6 +153,8 @@ func (g *consumer) isConsumerMember(id string) bool {
 	return m != nil && m.classic == nil
 }
 
+// subscriptionKey returns a string that identifies a subscription: the regular expression and the sorted
+// topic names, separated by zero bytes.
 func subscriptionKey(names []string, regex string) string {
 	var b strings.Builder
 	b.WriteString(regex)
@@ -169,6 +173,7 @@ func (g *consumer) owner(p partition) string { return g.owners[p] }
 func (g *consumer) replaceMember(old, m *member) {
 	if old != nil {
 		g.unindexMetadata(old)
+		// A partitionSet is immutable, so if the copy shares both sets with old, owners needs no update.
 		if m == nil || !sameSlices(old.assigned, m.assigned) || !sameSlices(old.revoking, m.revoking) {
 			g.release(old.assigned)
 			g.release(old.revoking)
@@ -204,6 +209,7 @@ func sameSlices(a, b partitionSet) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
+// claim records member id as the owner of the partitions in set.
 func (g *consumer) claim(set partitionSet, id string) {
 	set.each(func(p partition) bool {
 		g.owners[p] = id
@@ -211,6 +217,7 @@ func (g *consumer) claim(set partitionSet, id string) {
 	})
 }
 
+// release records that the partitions in set have no owner.
 func (g *consumer) release(set partitionSet) {
 	set.each(func(p partition) bool {
 		delete(g.owners, p)
@@ -226,6 +233,8 @@ func (g *consumer) mayOwn(set partitionSet, id string) bool {
 	})
 }
 
+// indexMetadata adds the fields of m's memberKey record to the group's indexes and counts, and points m at
+// its shared subscription.
 func (g *consumer) indexMetadata(m *member) {
 	key := subscriptionKey(m.topicNames, m.regex)
 	if g.subscriptions[key] == nil {
@@ -248,6 +257,7 @@ func (g *consumer) indexMetadata(m *member) {
 	}
 }
 
+// unindexMetadata removes what indexMetadata added for m.
 func (g *consumer) unindexMetadata(m *member) {
 	if m.subscription.members--; m.subscription.members == 0 {
 		delete(g.subscriptions, subscriptionKey(m.topicNames, m.regex))

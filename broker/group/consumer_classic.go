@@ -19,6 +19,9 @@ import (
 // and rebalances on its own: it is told to rejoin whenever the group epoch advances, or it has
 // partitions to revoke or receive. None of these members is a leader.
 //
+// An upgrade converts a classic group to a consumer group, and a downgrade converts it back. Handlers
+// append records to out, and a group's durable state changes when those are replayed, after the call.
+//
 // Source: KIP-848, "Upgrade/Downgrade".
 
 // migrationAllows reports whether group.consumer.migration.policy allows "upgrade" or
@@ -43,11 +46,15 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 		return nil, reject("its metadata is too large to upgrade")
 	}
 	g := newConsumer(s, old.id)
+	// The records are the classic group's tombstone, the group and target epochs, which both start at the
+	// generation, and three for each member. record also applies each value to g, so that upgradeMember
+	// sees which partitions the earlier members own.
 	records := []Record{{Key: encodeClassicKey(old.id)}}
 	record := func(c consumerKey, value []byte) error {
 		records = append(records, c.record(value))
 		return g.applyValue(c, value)
 	}
+	// The hash of the subscribed topics is 0 here. The heartbeat that caused the upgrade computes it.
 	err := record(consumerKey{kind: groupKey, group: g.id}, groupValue{old.generation, 0}.encode())
 	if err == nil {
 		err = record(consumerKey{kind: targetEpochKey, group: g.id}, encodeEpochValue(old.generation))
@@ -61,6 +68,8 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 		if merr != nil {
 			return nil, reject(merr.Error())
 		}
+		// The member's metadata, its target assignment, which is what it has now, and its current
+		// assignment.
 		for _, x := range []struct {
 			kind  uint16
 			value []byte
@@ -138,6 +147,7 @@ func (g *consumer) completeUpgrade(old *classic, at Moment, out *Out) {
 	for _, m := range g.members {
 		g.renewDeadlines(m, at)
 	}
+	// Continue the classic group's rebalance history.
 	for _, r := range g.rebalances {
 		old.rebalances = appendRebalance(old.rebalances, r)
 	}
@@ -173,6 +183,7 @@ type downgradeCheck struct{ group string }
 
 func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 	g := s.consumer[o.group]
+	// The group must have members, all of them classic and no more than a classic group may have.
 	if g == nil || !g.hasMembers() || g.classicMembers < len(g.members) || len(g.members) > s.cfg.MaxSize || !s.migrationAllows("downgrade") {
 		return
 	}
@@ -184,6 +195,7 @@ func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 	g.tombstone(out)
 	err := s.createClassic(g.id, g.classicRecordValue(), at, out)
 	downgraded := s.classic[g.id]
+	// The conversion must be atomic. If it failed or exceeds one batch, undo it.
 	if err != nil || !s.fitsBatch(out.Records) {
 		if err == nil {
 			s.dropClassic(g.id)
@@ -206,6 +218,7 @@ func (o downgradeCheck) due(s *Shard, at Moment, out *Out) {
 func (g *consumer) classicRecordValue() *kmsg.GroupMetadataValue {
 	v := kmsg.NewGroupMetadataValue()
 	name := g.commonProtocol()
+	// The empty leader id marks the generation as downgraded, so a coordinator that loads it rebalances.
 	v.ProtocolType, v.Protocol, v.Leader = consumerProtocolType, &name, new(string)
 	for _, m := range g.members {
 		v.Generation = max(v.Generation, m.epoch)
@@ -261,6 +274,7 @@ func (g *consumer) supportsClassic(protocols []kmsg.JoinGroupRequestProtocol, ex
 // classicAssignment encodes partitions as the assignment of a classic consumer.
 func (s *Shard) classicAssignment(m *member, has partitionSet) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
+	// Use the version of the member's subscription, which its client can certainly decode.
 	if sub, err := readSubscription(m.classic.protocols); err == nil {
 		a.Version = max(0, sub.Version)
 	}
@@ -283,12 +297,14 @@ func (g *consumer) join(req joinRequest, out *Out) {
 		return
 	}
 	u.noteRebalance()
+	// The member has rejoined, and must now send SyncGroup within its rebalance timeout.
 	sess := g.session(u.m.id)
 	sess.joinBy, sess.syncBy = clock.Never, req.at.Now.Add(u.m.rebalanceTimeout())
 	g.renewDeadlines(&u.m, req.at)
 	if u.replaced != nil && u.replaced.id != u.m.id {
 		delete(g.sessions, u.replaced.id)
 	}
+	// The static member that was replaced may have been the last one of the consumer protocol.
 	if u.replaced != nil {
 		g.scheduleDowngrade(req.at)
 	}
@@ -298,8 +314,8 @@ func (g *consumer) join(req joinRequest, out *Out) {
 	out.reply(req.from.caller, resp)
 }
 
-// runClassicJoin validates a JoinGroup and runs its update. After an error, the caller must
-// discard the records that it appended.
+// runClassicJoin validates a JoinGroup and appends the records that add or update its member, u.m. After an
+// error, the caller must discard those records, and responds with the member id in u.m.id.
 func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 	g, id := u.g, req.MemberID
 	u.m.id = id
@@ -316,12 +332,16 @@ func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 	if id == "" {
 		id = u.s.newMemberID(req)
 		u.m.id = id
+		// A dynamic member must join again with its new id (KIP-394). The id is not stored, so below an
+		// unknown id is accepted as that of a new member.
 		if req.Version >= 4 && req.InstanceID == nil {
 			return wire.ErrMemberIDRequired
 		}
 	}
 	m := g.byID[id]
 	if req.InstanceID != nil {
+		// static is the member that holds the instance id. A request with a member id must be from that
+		// member. One without is from a restarted client, which replaces it.
 		static := g.byID[g.instances[*req.InstanceID]]
 		switch {
 		case static == nil && req.MemberID != "":
@@ -341,10 +361,12 @@ func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 		u.setMember(m, id)
 	}
 	u.applyJoin(req, sub)
+	// A JoinGroup always reports the partitions that the member owns, hence true.
 	if err := u.run(u.s.ownedPartitions(sub), true); err != nil {
 		return err
 	}
 	if !u.s.fitsBatch(u.out.Records) {
+		// u.run may have cleared these flags, but its records will be discarded.
 		g.topicsStale, g.regexesStale = true, true
 		return wire.ErrUnknown
 	}
@@ -435,8 +457,10 @@ func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *O
 	out.reply(w.caller, resp)
 }
 
-// heartbeat handles a Heartbeat for a consumer group. It tells the member to rejoin if
-// the group epoch has advanced, or the member has partitions to revoke or receive.
+// heartbeat handles a Heartbeat for a consumer group. It tells the member to rejoin if the group epoch has
+// advanced, if the member must revoke partitions (Unrevoked), or if those that it waits for (Unreleased)
+// are now free. It also does so if the subscribed topics may have changed (topicsStale), because for a
+// classic member only a JoinGroup checks them.
 func (g *consumer) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {

@@ -62,6 +62,7 @@ func (s *Shard) describeConsumer(id string, d *kmsg.ConsumerGroupDescribeRespons
 	if !g.hasMembers() {
 		d.AssignmentEpoch = g.epoch // an empty group needs no target assignment
 	}
+	// pawl adds the recent rebalances and their causes to the response, as a tagged field.
 	wire.PutRebalances(&d.UnknownTags, g.rebalances)
 	d.Members = make([]kmsg.ConsumerGroupDescribeResponseGroupMember, len(g.members))
 	for i, m := range g.members {
@@ -88,6 +89,7 @@ func (s *Shard) describeMember(g *consumer, m *member) kmsg.ConsumerGroupDescrib
 	return d
 }
 
+// describePartitions adds a topic's partitions to a, unless the topic has been deleted.
 func (s *Shard) describePartitions(id metadata.TopicID, partitions []int32, a *kmsg.Assignment) {
 	topic, ok := s.image.TopicByID(id)
 	if !ok {

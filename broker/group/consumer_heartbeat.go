@@ -16,7 +16,9 @@ import (
 )
 
 // This file handles ConsumerGroupHeartbeat (KIP-848), by which a member joins (epoch 0), leaves (a
-// negative epoch), or stays in its group and receives its assignment.
+// negative epoch), or stays in its group and receives its assignment. A heartbeat omits the fields that
+// have not changed: they are nil, or -1 for the rebalance timeout. Its Topics field lists the partitions
+// that the member owns.
 
 func init() {
 	register((*Shard).consumerGroupHeartbeat, coordination.Routing[*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupHeartbeatResponse]{
@@ -43,11 +45,15 @@ func (s *Shard) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kms
 // does nothing and returns false.
 func (s *Shard) fastHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at Moment, resp *kmsg.ConsumerGroupHeartbeatResponse) bool {
 	g := s.consumer[body.Group]
+	// The request must neither join, leave nor set a field, and the group's topics, regular expressions and
+	// target assignment must be up to date.
 	if g == nil || body.MemberEpoch <= 0 || body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil ||
 		body.ServerAssignor != nil || body.RackID != nil || body.RebalanceTimeoutMillis != -1 || g.topicsStale || g.regexesStale || g.epoch != g.targetEpoch {
 		return false
 	}
 	m := g.byID[body.MemberID]
+	// The member must use the consumer protocol and have its whole target assignment, and its epoch,
+	// instance id, client id and host must be unchanged.
 	if m == nil || body.MemberEpoch != m.epoch || !m.progress().Reconciled(g.targetEpoch) || body.InstanceID != nil && !equalOptional(body.InstanceID, m.instance) ||
 		m.classic != nil || m.client != r.ClientID || strings.TrimPrefix(m.host, "/") != r.ClientHost {
 		return false
@@ -76,6 +82,7 @@ func (s *Shard) validateHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupHeart
 		return invalidRequest("the instance id is empty")
 	case body.RackID != nil && strings.TrimSpace(*body.RackID) == "":
 		return invalidRequest("the rack is empty")
+	// In version 0 the coordinator generates the id of a joining member. From version 1 the client does.
 	case strings.TrimSpace(body.MemberID) == "" && (body.Version >= 1 || body.MemberEpoch > 0 || body.MemberEpoch == leaveEpoch):
 		return invalidRequest("the member id is empty")
 	case body.MemberEpoch < staticLeaveEpoch:
@@ -125,6 +132,8 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	if err != nil {
 		return err
 	}
+	// u.m is a copy of the member, which the steps below modify. u.run appends the records for the changes,
+	// and the group itself changes when they are replayed.
 	u := g.newMemberUpdate(at, out)
 	u.client = new(r.Context())
 	if err := u.resolveMember(body); err != nil {
@@ -141,6 +150,7 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 		return err
 	}
 	if !s.fitsBatch(out.Records) {
+		// u.run may have cleared these flags, but its records will be discarded.
 		g.topicsStale, g.regexesStale = true, true
 		if m := g.byID[u.m.id]; m != nil {
 			g.extendSession(g.session(m.id), m, at) // the member is alive, and expiring it would not help
@@ -148,6 +158,8 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 		g.log(out, slog.LevelError, "group update exceeds the maximum batch size", slog.Int("records", len(out.Records)), slog.Int("max_bytes", s.maxBatchBytes()))
 		return wire.ErrUnknown
 	}
+	// The update can no longer fail, so change the group's transient state. If the join has converted a
+	// classic group, completeUpgrade fails that group's deferred requests and starts its members' sessions.
 	u.noteRebalance()
 	s.consumer[g.id] = g
 	if old := s.classic[g.id]; old != nil && len(old.members) > 0 {
@@ -195,6 +207,7 @@ func (s *Shard) getOrCreateConsumer(id string, joins bool, at Moment, out *Out) 
 		return nil, fmt.Errorf("%w: %q is not a consumer group", wire.ErrGroupNotFound, id)
 	case old == nil:
 	case len(old.members) == 0:
+		// Replace an empty classic group: write its tombstone.
 		out.Records = append(out.Records, Record{Key: encodeClassicKey(id)})
 	default:
 		return s.upgrade(old, at, out)
@@ -222,15 +235,21 @@ func (u *memberUpdate) resolveMember(body *kmsg.ConsumerGroupHeartbeatRequest) e
 	if body.InstanceID != nil {
 		static := g.byID[g.instances[*body.InstanceID]]
 		switch {
+		// static is the member that holds the instance id. If there is none, the request must be a join.
 		case static == nil && body.MemberEpoch != 0:
 			return fmt.Errorf("%w: instance id %s", wire.ErrUnknownMember, *body.InstanceID)
 		case static == nil:
+		// The sender has been replaced by another member with its instance id.
 		case static.id != id && body.MemberEpoch != 0:
 			return fmt.Errorf("%w: %s", wire.ErrFencedInstance, static.id)
+		// The sender is the holder, and has not left.
 		case static.id == id && static.epoch != staticLeaveEpoch:
 			m = static
+		// Another member tries to join while the holder has not left. A holder that uses the classic
+		// protocol is exempt, because it does not announce that it leaves.
 		case static.epoch != staticLeaveEpoch && static.classic == nil:
 			return fmt.Errorf("%w: %s", wire.ErrUnreleasedInstance, static.id)
+		// The joining member takes over from the holder, and inherits its partitions.
 		case body.MemberEpoch == 0:
 			u.replaceStaticMember(static, id)
 			return nil
@@ -248,7 +267,9 @@ func (u *memberUpdate) resolveMember(body *kmsg.ConsumerGroupHeartbeatRequest) e
 	return nil
 }
 
-// validateEpoch checks the member epoch of a heartbeat.
+// validateEpoch checks the member epoch of a heartbeat. Besides the current epoch and 0, it accepts the
+// previous one if the heartbeat lists only partitions that are still assigned to the member, because the
+// response with the new epoch may have been lost.
 func (m *member) validateEpoch(body *kmsg.ConsumerGroupHeartbeatRequest) error {
 	claimed := body.MemberEpoch
 	if m.progress().AcceptsEpoch(claimed, func(set partitionSet) bool { return body.Topics != nil && ownsOnly(body.Topics, set) }) {
@@ -310,6 +331,8 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 	case m.id != body.MemberID:
 		return fmt.Errorf("%w: %s", wire.ErrFencedInstance, m.id)
 	case body.MemberEpoch == staticLeaveEpoch:
+		// The member has stopped consuming, so its revocations are complete. Its partitions get assignment
+		// epoch 0, because the member that replaces it starts at that epoch (KIP-1251).
 		absent := *m
 		absent.epoch, absent.revoking, absent.assigned = staticLeaveEpoch, nil, m.assigned.withEpoch(0)
 		if absent.state == reconcile.Unrevoked {
@@ -331,6 +354,8 @@ func (s *Shard) consumerLeave(body *kmsg.ConsumerGroupHeartbeatRequest, at Momen
 // fenceMembers removes members and increments the group epoch. The next heartbeat computes the
 // new target assignment.
 func (g *consumer) fenceMembers(removed []*member, at Moment, out *Out) {
+	// leaving counts the removed subscribers of each regular expression. An expression's record is deleted
+	// with its last subscriber.
 	leaving := map[string]int{}
 	for _, m := range removed {
 		g.tombstoneMember(m, out)
@@ -343,6 +368,9 @@ func (g *consumer) fenceMembers(removed []*member, at Moment, out *Out) {
 	}
 	out.Records = append(out.Records, consumerKey{kind: groupKey, group: g.id}.record(groupValue{g.epoch + 1, g.topicsHash}.encode()))
 	g.topicsStale = true // some topics may have lost their last subscriber
+	// g.members still includes the removed members, until the records are replayed. If none remains, the
+	// retention of the group's offsets starts. If only classic members remain, the scheduled check converts
+	// the group to a classic one.
 	if len(removed) == len(g.members) {
 		g.shard.markEmpty(g.id, at)
 	} else if g.classicMembers > 0 {
@@ -356,6 +384,7 @@ func (s *Shard) newUUID() string {
 	for i := range b {
 		b[i] = byte(s.rng.Uint32())
 	}
+	// Set the version and variant bits.
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	h := hex.EncodeToString(b[:])
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]

@@ -29,14 +29,19 @@ func (t *consumerGroups) loaded(s *Shard, at Moment, out *Out) {
 		for _, m := range g.members {
 			g.renewDeadlines(m, at)
 		}
-		if !g.hasMembers() && g.epochTimestamp > 0 { // otherwise loadedOffsets counts from now
+		// The retention of an empty group's offsets counts from its last epoch record, which the last
+		// member's departure wrote. If that time is unknown, loadedOffsets counts from now.
+		if !g.hasMembers() && g.epochTimestamp > 0 {
 			s.markEmpty(id, Moment{Wall: g.epochTimestamp})
 		}
+		// Topics may have changed since the records were written, so the next heartbeat checks them.
 		g.topicsStale, g.regexesStale = true, true
+		// If all members use the classic protocol, the scheduled check converts the group to a classic one.
 		if g.classicMembers > 0 {
 			g.scheduleDowngrade(at)
 		}
 	}
+	// Start the periodic deletion of groups without members and offsets.
 	s.timer.Add(at.Now.Add(s.emptyCheckInterval()), emptyConsumerCheck{})
 }
 

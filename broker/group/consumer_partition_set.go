@@ -19,10 +19,12 @@ type assignedTopic struct {
 // implements reconcile.Assignment.
 type partitionSet []assignedTopic
 
-// normalized sorts the set in place, and removes duplicates and empty topics.
+// normalized sorts the set in place, and removes duplicates and empty topics. A duplicate partition keeps
+// its lowest epoch. Of several entries for one topic, only the first is kept.
 func (set partitionSet) normalized() partitionSet {
 	for i := range set {
 		if t := &set[i]; !ascending(t.partitions) {
+			// Sort the two parallel slices together, as pairs of partition and epoch.
 			both := make([][2]int32, len(t.partitions))
 			for j := range both {
 				both[j] = [2]int32{t.partitions[j], t.epochs[j]}
@@ -147,10 +149,12 @@ func (set partitionSet) each(do func(partition) bool) bool {
 	return true
 }
 
-// compare calls do, in order, for each partition that is in the set (has), in a (wanted), or in
-// both.
+// compare calls do, in order, for each partition that is in the set (has), in the target assignment a
+// (wanted), or in both. epoch is the partition's epoch in the set, or 0 if it is not in the set.
 func (set partitionSet) compare(a assignor.Assignment, do func(p partition, epoch int32, has, wanted bool)) {
 	for len(set) > 0 || len(a) > 0 {
+		// Both lists are sorted by topic. Take the lower topic from the front of the set (order < 0), of a
+		// (order > 0), or of both if it is the same.
 		order := 0
 		switch {
 		case len(set) == 0:
@@ -169,6 +173,7 @@ func (set partitionSet) compare(a assignor.Assignment, do func(p partition, epoc
 		if order >= 0 {
 			topic, wanted, a = a[0].Topic, a[0].Partitions, a[1:]
 		}
+		// Merge the topic's two sorted lists of partitions in the same way. One of them may be empty.
 		i, j := 0, 0
 		for i < len(t.partitions) || j < len(wanted) {
 			switch {

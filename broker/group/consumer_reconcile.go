@@ -24,10 +24,10 @@ func (m *member) setProgress(p progress) {
 
 // partitionTarget is the reconcile.Target of a consumer group's member.
 type partitionTarget struct {
-	epoch      int32
-	partitions assignor.Assignment
-	subscribes func(metadata.TopicID) bool
-	owner      func(partition) string
+	epoch      int32                                     // of the target assignment
+	partitions assignor.Assignment                       // the member's part of it
+	subscribes func(metadata.TopicID) bool               // whether the member subscribes to a topic
+	owner      func(partition) string                    // the id of a partition's current owner, or ""
 	owned      []kmsg.ConsumerGroupHeartbeatRequestTopic // the partitions that the member reports
 	ownedKnown bool                                      // whether the request reports them
 }
@@ -37,6 +37,8 @@ func (t *partitionTarget) Epoch() int32 { return t.epoch }
 // Diff compares m's partitions with the target. It ignores the target's partitions of topics that the
 // member does not subscribe to.
 func (t *partitionTarget) Diff(m progress) (d reconcile.Diff[partitionSet]) {
+	// compare visits each partition that the member is assigned (has), that is in the target (wanted), or
+	// both.
 	m.Assigned.compare(t.partitions, func(p partition, epoch int32, has, wanted bool) {
 		wanted = wanted && t.subscribes(p.topic)
 		switch {
@@ -46,16 +48,18 @@ func (t *partitionTarget) Diff(m progress) (d reconcile.Diff[partitionSet]) {
 			d.Lost = d.Lost.add(p.topic, p.index, epoch)
 		case !wanted:
 		case t.owner(p) == "" || m.Revoking.has(p.topic, p.index):
-			// A partition that the member was revoking has no other owner.
+			// The member gains the partition, at the target's epoch. It has no owner, or its owner is this
+			// member, which was revoking it.
 			d.Available = d.Available.add(p.topic, p.index, t.epoch)
 		default:
-			d.Blocked = true
+			d.Blocked = true // another member has yet to revoke it
 		}
 	})
 	return d
 }
 
-// ExtendRevocation revokes the topics that the member no longer subscribes to.
+// ExtendRevocation adds to a pending revocation the assigned partitions of the topics that the member no
+// longer subscribes to, and returns the member's new sets.
 func (t *partitionTarget) ExtendRevocation(m progress) (assigned, revoking partitionSet) {
 	var kept, lost partitionSet
 	for _, topic := range m.Assigned {

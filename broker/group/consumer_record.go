@@ -16,7 +16,10 @@ import (
 
 // This file encodes and decodes the records of consumer groups in Kafka's flexible format. Each struct
 // ends with its tagged fields: a 0 byte means none, and the bytes 1, 0 introduce a single field with tag
-// 0, followed by its size. The decoders make a reader fail by reading past its end with r.Span.
+// 0, followed by its size.
+//
+// A kbin.Reader remembers a failed read, which decodeValue checks at the end. To reject its input, a
+// decoder provokes such a failure by reading past the end: r.Span(len(r.Src) + 1).
 
 // Key versions of the records of consumer groups.
 const (
@@ -66,11 +69,12 @@ func (k consumerKey) tombstone() Record { return Record{Key: k.encode()} }
 
 func (k consumerKey) record(value []byte) Record { return Record{k.encode(), value} }
 
-// newValue starts a value with its version, 0. The caller appends the fields, and then the
+// newValue starts a value with its version, an int16 of 0. The caller appends the fields, and then the
 // tagged fields.
 func newValue() []byte { return make([]byte, 2, 64) }
 
-// groupValue is a ConsumerGroupMetadataValue. Kafka 4.1 added the hash.
+// groupValue is a ConsumerGroupMetadataValue: the group epoch, and the hash of the subscribed topics'
+// metadata. Kafka 4.1 added the hash, as tagged field 0.
 type groupValue struct {
 	epoch int32
 	hash  int64
@@ -115,6 +119,8 @@ func (m *member) encode() []byte {
 	if m.classic == nil {
 		return append(b, 0)
 	}
+	// The metadata of a classic member is tagged field 0. Encode it in c first, because its size precedes
+	// it.
 	c := append([]byte{}, 1) // the nullable struct is present
 	c = kbin.AppendInt32(c, m.classic.sessionMillis)
 	c = kbin.AppendCompactArrayLen(c, len(m.classic.protocols))
@@ -143,6 +149,8 @@ func (m *member) decode(b []byte) error {
 		m.rebalanceMillis = r.Int32()
 		m.assignor = r.CompactNullableString()
 	}, func(tag uint32, r *kbin.Reader) {
+		// Tag 0 is the metadata of a classic member, a nullable struct whose first byte is negative for
+		// null.
 		if tag != 0 || r.Int8() < 0 {
 			return
 		}
@@ -175,6 +183,8 @@ func (m *member) decodeCurrent(b []byte) error {
 	}, nil)
 }
 
+// encode appends the set as an array of topics. Each has its id, its partitions and, as tagged field 0,
+// their assignment epochs.
 func (set partitionSet) encode(b []byte) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(set))
 	for _, t := range set {
@@ -187,6 +197,8 @@ func (set partitionSet) encode(b []byte) []byte {
 	return b
 }
 
+// readPartitionSet is the inverse of partitionSet.encode. It also reads a target assignment, which has the
+// same format without the epochs.
 func readPartitionSet(r *kbin.Reader) partitionSet {
 	n := r.CompactArrayLen()
 	var set partitionSet
@@ -198,7 +210,7 @@ func readPartitionSet(r *kbin.Reader) partitionSet {
 			}
 		})
 		if len(t.epochs) != len(t.partitions) {
-			t.epochs = make([]int32, len(t.partitions)) // Kafka before 4.3
+			t.epochs = make([]int32, len(t.partitions)) // all 0; Kafka before 4.3 writes no epochs
 		}
 		if !r.Ok() {
 			return nil
@@ -287,6 +299,7 @@ func appendInts(b []byte, list []int32) []byte {
 
 func readInts(r *kbin.Reader) []int32 {
 	n := r.CompactArrayLen()
+	// A negative length is a null array. One that exceeds the remaining 4-byte elements is malformed.
 	if n < 0 || int(n) > len(r.Src)/4 {
 		if n > 0 {
 			r.Span(len(r.Src) + 1)

@@ -67,8 +67,9 @@ func (u *memberUpdate) setResolved(regex string, resolved *resolvedRegex) {
 	}
 }
 
-// releaseRegex tombstones the expression of a member that this update overwrites, unless it
-// still has a subscriber afterwards.
+// releaseRegex tombstones the expression of displaced, unless it still has a subscriber after the update.
+// displaced is a member that the update overwrites, because a static member has returned under its member
+// id.
 func (u *memberUpdate) releaseRegex(displaced *member) {
 	regex := displaced.regex
 	if regex != "" && !slices.ContainsFunc(u.membersAfter(), func(m *member) bool { return m.regex == regex }) {
@@ -102,6 +103,7 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 		if u.resolved(regex) == nil {
 			continue // this update tombstoned it
 		}
+		// resolveRegex appends a record only if the result has changed.
 		n := len(u.out.Records)
 		if err := u.resolveRegex(regex); err == nil && len(u.out.Records) > n {
 			changed = true
@@ -110,7 +112,8 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 	return changed
 }
 
-// aclsChanged marks the resolved expressions of all groups as stale.
+// aclsChanged marks the resolved expressions of all groups as stale, because the ACLs decide which topics
+// an expression may match.
 func (t *consumerGroups) aclsChanged() {
 	for _, g := range *t { //pawl:unordered each group is marked alone
 		g.regexesStale = g.regexesStale || len(g.resolvedRegexes) > 0

@@ -8,6 +8,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/reconcile"
 )
 
+// This file applies the records of consumer groups to the shard. A group has a record for its epoch
+// (groupKey), for the epoch of its target assignment (targetEpochKey), and for each resolved regular
+// expression (regexKey). A member has three: its metadata (memberKey), its target assignment
+// (targetMemberKey), and its epoch and current assignment (currentKey).
+
 // replay applies a record to the state of its own key only, so that the result depends on
 // nothing but the last record of each key. A group or member exists while any of its keys
 // has a value.
@@ -15,7 +20,7 @@ func (k consumerKey) replay(s *Shard, value []byte) error {
 	g := s.consumer[k.group]
 	switch {
 	case k.kind == partitionMetadataKey:
-		return nil // topicsHash replaces this record
+		return nil // written by older Kafka releases; the hash in the groupKey record replaces it
 	case value == nil && g == nil:
 		return nil
 	case value == nil:
@@ -55,8 +60,8 @@ func (g *consumer) applyTombstone(k consumerKey) {
 	}
 }
 
-// without returns the member without its memberKey or currentKey record, or nil if it does
-// not have the other one.
+// without returns a copy of m in which the fields of its memberKey or currentKey record, as kind says, are
+// reset. It returns nil if m does not have the other record either, and so ceases to exist.
 func (m *member) without(kind uint16) *member {
 	switch {
 	case kind == currentKey && m.hasMetadata:
@@ -104,8 +109,11 @@ func (g *consumer) applyValue(k consumerKey, value []byte) (err error) {
 	return err
 }
 
+// applyMemberValue applies a memberKey or currentKey record to a copy of the member, which then replaces
+// it. Except while loading, it rejects a record that gives the member a partition that another member owns.
 func (g *consumer) applyMemberValue(k consumerKey, value []byte) (err error) {
 	old := g.byID[k.name]
+	// The rebalance timeout is -1, meaning unset, until a memberKey record supplies it.
 	m := &member{id: k.name, rebalanceMillis: -1}
 	if old != nil {
 		*m = *old

@@ -27,7 +27,8 @@ type session struct {
 
 	// timerAt is when the session's current timer fires. Any other timer is superseded.
 	timerAt clock.Instant
-	// newestConn is the latest connection on which the member joined or changed.
+	// newestConn is the highest id of a connection on which the member has joined or changed. A join that
+	// arrives on an older connection may be a delayed duplicate.
 	newestConn uint64
 }
 
@@ -74,6 +75,7 @@ func (g *consumer) sessionTimeout(m *member) time.Duration {
 func (g *consumer) renewDeadlines(m *member, at Moment) {
 	sess := g.session(m.id)
 	switch {
+	// Only a member of the consumer protocol that has partitions to revoke has this deadline.
 	case m.classic != nil || m.state != reconcile.Unrevoked:
 		sess.revokeBy = clock.Never
 	case sess.revokeBy == clock.Never || sess.epoch != m.epoch || !sess.revoking.Equal(m.revoking):
@@ -90,6 +92,7 @@ func (m *member) rebalanceTimeout() time.Duration {
 // due expires members if one of the session's deadlines has passed.
 func (sess *session) due(s *Shard, at Moment, out *Out) {
 	g := s.consumer[sess.group]
+	// Timers cannot be cancelled. Ignore this one if its session has ended or another timer supersedes it.
 	if g == nil || g.sessions[sess.member] != sess || at.Now < sess.timerAt {
 		return
 	}
@@ -120,8 +123,11 @@ func (g *consumer) expireMembers(at Moment, out *Out) {
 		if sess == nil || at.Now < sess.deadline() {
 			continue
 		}
-		// Removing a member takes three tombstones. If they do not fit, expire it in a later Wake.
+		// Removing a member takes three tombstones. Each has up to 100 bytes of headers, and a key with the
+		// two ids and 6 bytes of version and lengths.
 		size += 3 * (100 + len(g.id) + len(m.id) + 6)
+		// Leave the member to the next Wake if this one has too many records, or more than half a batch of
+		// bytes. The byte limit does not apply to the first records, so that expiry always makes progress.
 		if len(out.Records)+3*len(removed) > maxExpiryRecords || size > g.shard.cfg.MaxRecordBytes/2 && len(out.Records)+len(removed) > 0 {
 			sess.timerAt = at.Now + 1
 			g.shard.timer.Add(sess.timerAt, sess)

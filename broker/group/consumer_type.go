@@ -29,6 +29,7 @@ func (t *consumerGroups) shrink() { *t = resized(*t) }
 
 // sum adds the groups' durable state to the hash h.
 func (t *consumerGroups) sum(h fnv) fnv {
+	// Start from the FNV-1a offset basis.
 	groups := fnv(14695981039346656037)
 	for _, id := range slices.Sorted(maps.Keys(*t)) {
 		if g := (*t)[id]; g.exists {
@@ -45,10 +46,11 @@ func (t *consumerGroups) imageChanged(s *Shard, was metadata.Image, d metadata.D
 	t.topicsChanged(s.image, d)
 }
 
-// topicsChanged marks the consumer groups whose subscribed topics may have changed. Each checks
-// them at its next heartbeat.
+// topicsChanged marks the consumer groups whose subscribed topics may have changed (topicsStale), or whose
+// regular expressions may match different topics (regexesStale). Each checks them at its next heartbeat.
 func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 	createdOrDeleted := len(d.Created)+len(d.Deleted) > 0
+	// changed has the topics with a new or changed partition. It may list a topic more than once.
 	var changed []metadata.TopicID
 	for _, p := range d.Partitions {
 		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
@@ -66,6 +68,8 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 			g.topicsStale = true
 			continue
 		}
+		// Otherwise only a change in the partition count of a subscribed topic matters. partitionCounts has
+		// the counts as of the group's last check.
 		for _, id := range changed {
 			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
 				topic, ok := image.TopicByID(id)
@@ -75,8 +79,8 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 	}
 }
 
-// subscribedTopicsChanged reports whether a topic of the group was deleted, or one of the
-// changed topics is new to it.
+// subscribedTopicsChanged reports whether a topic that the group knew at its last check (partitionCounts)
+// was deleted, or one of the changed topics is subscribed to and was not known then.
 func (g *consumer) subscribedTopicsChanged(changed []metadata.TopicID) bool {
 	for id := range g.partitionCounts { //pawl:unordered any deleted topic suffices
 		if _, ok := g.shard.image.TopicByID(id); !ok {
@@ -104,6 +108,7 @@ func (emptyConsumerCheck) due(s *Shard, at Moment, out *Out) {
 		if !g.exists || g.hasMembers() || s.hasOffsets(id) {
 			continue
 		}
+		// Leave room in the batch for the records of other timers, and continue in a second.
 		if len(out.Records) > maxExpiryRecords || batchBytes(out.Records) > s.cfg.MaxRecordBytes/2 {
 			wait = time.Second
 			break
@@ -162,8 +167,9 @@ func (g *consumer) validateFetch(member *string, epoch int32) error {
 	return g.validateMemberEpoch(*member, epoch)
 }
 
-// validateMemberEpoch requires a member's current epoch, or no epoch if the group is empty.
-// A commit that it rejects may still be valid; see ownedSince.
+// validateMemberEpoch requires a member's current epoch, or no epoch (a negative one) if the group is
+// empty. A commit with an older epoch is rejected here, but Shard.commit still accepts it if ownedSince is
+// true for all its partitions.
 func (g *consumer) validateMemberEpoch(member string, epoch int32) error {
 	if epoch < 0 && !g.hasMembers() {
 		return nil

@@ -15,9 +15,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// memberUpdate computes the records for one heartbeat or JoinGroup of a member. The group's
-// durable state changes only when they are replayed, so the update holds the new values until
-// then.
+// memberUpdate computes the records for one heartbeat or JoinGroup of a member of a consumer group
+// (KIP-848). The group's durable state changes only when they are replayed, so the update holds the new
+// values until then. The caller selects the member with setMember or replaceStaticMember, copies the
+// request's fields to m, and calls run.
+//
+// A member has three records: its metadata (memberKey), its target assignment (targetMemberKey), and its
+// epoch and current assignment (currentKey). groupKey holds the group epoch, and targetEpochKey that of the
+// target assignment.
 type memberUpdate struct {
 	s   *Shard
 	g   *consumer
@@ -49,7 +54,7 @@ func (u *memberUpdate) appendRecord(r Record) { u.out.Records = append(u.out.Rec
 // setMember makes the update apply to m, or to a new member with the given id if m is nil.
 func (u *memberUpdate) setMember(m *member, id string) {
 	if m == nil {
-		u.m = member{id: id, rebalanceMillis: -1}
+		u.m = member{id: id, rebalanceMillis: -1} // -1 means unset
 		return
 	}
 	u.before, u.m = m, *m
@@ -87,6 +92,8 @@ func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, owne
 	if err != nil {
 		return err
 	}
+	// A new group, at epoch 0, always advances. If the topics merely may have changed (topicsStale), the
+	// epoch advances only if they have.
 	if bump || g.topicsStale || g.epoch == 0 {
 		u.bumpGroupEpoch(bump || g.epoch == 0)
 	}
@@ -98,6 +105,7 @@ func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, owne
 			u.memberTarget = g.targets[u.replaced.id]
 		}
 	}
+	// progress is the content of the member's currentKey record.
 	before := u.m.progress()
 	u.reconcile(owned, ownedKnown)
 	if u.replaced != nil || !u.m.progress().Equal(before) {
@@ -147,6 +155,7 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 	bump = !slices.Equal(names, u.m.topicNames)
 	if regex != u.m.regex {
 		bump = true
+		// Tombstone the old expression if this member was its only subscriber.
 		if regex != "" && u.g.regexCounts[regex] == 1 {
 			u.setResolved(regex, nil)
 		}
@@ -178,8 +187,8 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 	return bump, nil
 }
 
-// bumpGroupEpoch increments the group epoch if force is set or the subscribed topics' metadata
-// has changed.
+// bumpGroupEpoch increments the group epoch if force is set or the subscribed topics' metadata has changed.
+// In any case it marks the group's topics as checked, which takes effect at once, not by replay.
 func (u *memberUpdate) bumpGroupEpoch(force bool) {
 	topics := u.subscribedTopics()
 	hash := topics.hash()
@@ -228,6 +237,8 @@ func (u *memberUpdate) computeTarget() {
 	}
 	for i, a := range assignor.Assign(name, group) {
 		m := topics.members[i]
+		// Write the member's target if it has changed or has no record yet. The replacement of a static
+		// member has one, which replaceStaticMember appended.
 		had, known := group.Members[i].Owned, true
 		if m != &u.m || u.replaced == nil {
 			_, known = g.targets[m.id]
@@ -245,7 +256,8 @@ func (u *memberUpdate) computeTarget() {
 		slog.String("assignor", name), slog.String("member", u.m.id))
 }
 
-// preferredAssignor is like the group's, but counts the votes after the update.
+// preferredAssignor returns the assignor that most members request after the update. The updated member's
+// old request is subtracted from the group's counts, and its new one added.
 func (u *memberUpdate) preferredAssignor() string {
 	vote := func(m *member, name string) int {
 		if m != nil && m.assignor != nil && *m.assignor == name {
@@ -343,8 +355,9 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 	}
 	all := &subscribedTopics{members: u.membersAfter()}
 	index := map[string]int{} // positions in found, by subscriptionKey
-	// found has the topics of each distinct subscription, and which has each member's position in found.
-	// known is a shortcut that avoids building the key for every member.
+	// First look up the topics of each distinct subscription once. found has the results, and which has
+	// each member's position in found. known is a shortcut that avoids building the key for every member.
+	// It does not apply to u.m, whose subscription pointer predates the update.
 	which := make([]int, len(all.members))
 	known := map[*subscription]int{}
 	var found [][]*metadata.Topic
@@ -365,6 +378,7 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 		}
 		which[i] = n
 	}
+	// Then merge them into one sorted list.
 	var union []*metadata.Topic
 	for _, topics := range found {
 		union = append(union, topics...)
@@ -376,6 +390,7 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 	for i, topic := range union {
 		all.topics[i] = assignor.Topic{ID: topic.ID, Partitions: topic.Partitions}
 	}
+	// Finally, express each subscription as indexes into that list. Its members share the slice.
 	indexes := make([][]int32, len(found))
 	for n, topics := range found {
 		for _, topic := range topics {
@@ -417,6 +432,7 @@ func (st *subscribedTopics) hash() int64 {
 	if len(st.topics) == 0 {
 		return 0
 	}
+	// Start from the FNV-1a offset basis.
 	h := fnv(14695981039346656037)
 	for _, topic := range st.topics {
 		h = h.str(string(topic.ID[:])).num(int64(topic.Partitions))
@@ -432,6 +448,7 @@ func (st *subscribedTopics) partitionCounts() map[metadata.TopicID]int32 {
 	return counts
 }
 
+// batchBytes returns an upper bound on the size of a batch that holds the records.
 func batchBytes(records []Record) (size int) {
 	for _, r := range records {
 		size += r.bytesInBatch()

@@ -77,12 +77,17 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 	if !fitsString(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
-	// An older member epoch suffices if the member has owned every partition since (KIP-1251).
+	// stale is the member of a consumer group if the request has an epoch older than the member's, and
+	// otherwise nil. The commit is then valid despite memberErr if the member has owned every partition in
+	// it since that epoch (KIP-1251), which the loop checks. This does not excuse a request version that is
+	// too old for such a member (ErrOldCommit).
 	stale := s.consumer.staleMember(body.Group, body.MemberID, body.Generation)
 	olderSuffices := stale != nil && !errors.Is(memberErr, wire.ErrOldCommit)
 	var records []Record
+	// known is whether any partition of the request exists.
 	known, size := false, batchOverhead
 	for i := range body.Topics {
+		// From version 10, the request names topics by id.
 		t, unknown := s.topicOf(body.Version >= 10, body.Topics[i].TopicID, body.Topics[i].Topic)
 		for j := range body.Topics[i].Partitions {
 			p, result := &body.Topics[i].Partitions[j], &resp.Topics[i].Partitions[j]
@@ -119,6 +124,7 @@ func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitRe
 
 // isMetadataTooLarge applies offset.metadata.max.bytes, which Kafka counts in UTF-16 code units.
 func (s *Shard) isMetadataTooLarge(text string) bool {
+	// A string never has more UTF-16 code units than bytes.
 	if len(text) <= s.cfg.MaxMetadata {
 		return false
 	}
@@ -162,6 +168,8 @@ func validPartition(t *metadata.Topic, index int32) bool {
 	return t != nil && index >= 0 && index < t.Partitions
 }
 
+// commitRecord returns the record of one committed offset. Only version 1 lets the client set the commit
+// time, and only versions 2 to 4 the retention.
 func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at Moment) Record {
 	c := committedOffset{
 		topic: t.ID, offset: record.Offset(p.Offset), leaderEpoch: record.LeaderEpoch(p.LeaderEpoch),

@@ -43,15 +43,18 @@ func (s *Shard) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDe
 // validateOffsetDelete makes the checks that apply to the whole group.
 func validateOffsetDelete(g anyGroup) error {
 	switch {
+	// A simpleGroup stands for an id without a group, which exists only if it has offsets.
 	case g == simpleGroup{exists: false}:
 		return wire.ErrGroupNotFound
+	// The members are not consumers, so the coordinator cannot tell which topics they use.
 	case g.hasMembers() && !g.usesConsumerProtocol():
 		return wire.ErrNonEmptyGroup
 	}
 	return nil
 }
 
-// deleteOffset appends the tombstone of one partition's offset, if it has one.
+// deleteOffset appends the tombstone of one partition's offset, if it has a committed offset or one that is
+// pending in a transaction (unstable). t is nil for an unknown topic.
 func (s *Shard) deleteOffset(group string, t *metadata.Topic, index int32, subscribed bool, out *Out) error {
 	switch {
 	case !validPartition(t, index):

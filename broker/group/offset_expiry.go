@@ -41,7 +41,7 @@ func (s *Shard) markEmpty(group string, at Moment) {
 	if o := s.offsets[group]; o != nil {
 		o.emptySince = at.Time()
 		if at.WallUnverified {
-			o.emptySince = never // set by the next expiry check
+			o.emptySince = never // the next expiry check replaces it with its own, verified time
 		}
 	}
 }
@@ -90,6 +90,8 @@ type orphanCheck struct{}
 
 func (orphanCheck) due(s *Shard, at Moment, out *Out) { s.deleteOrphans(at, out) }
 
+// deleteOrphans tombstones the offsets of deleted topics. If they exceed the size limit of one call, it
+// schedules an orphanCheck to continue.
 func (s *Shard) deleteOrphans(at Moment, out *Out) {
 	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
 		for i := range o.topics {
@@ -113,9 +115,11 @@ func (s *Shard) deleteOrphans(at Moment, out *Out) {
 	s.cleanup.deletedTopics, s.cleanup.scanAll = nil, false
 }
 
-// isOrphan reports whether the topic that c was committed for has been deleted. nameDeleted
-// means that a topic of that name has. The image may have forgotten a deleted topic's id; the
-// offsets of an unknown id are only hidden, until they expire.
+// isOrphan reports whether the topic that c was committed for has been deleted. An offset without a topic
+// id, from an old record, is orphaned if no topic has its name or if nameDeleted says that a topic of that
+// name was deleted. Any other offset is orphaned if the image lists its topic id as deleted. The image
+// lists only recent deletions; an offset with an unknown id is hidden from clients and stays until it
+// expires.
 func (s *Shard) isOrphan(name string, nameDeleted bool, c *committedOffset) bool {
 	if c.topic == (metadata.TopicID{}) {
 		_, ok := s.image.Topic(name)
@@ -132,10 +136,12 @@ func (expiryCheck) due(s *Shard, at Moment, out *Out) {
 		return
 	}
 	n, done := s.tombstoneOffsets(out, func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool) {
+		// The group became empty while the wall time was unverified, so its retention starts now.
 		if o.emptySince == never {
 			o.emptySince = at.Time()
 		}
 		s.eachExpiry(id, o, func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool {
+			// Skip an offset that has not expired. Delete any other, and stop if del says so.
 			return expires > at.Time() || del(t, c)
 		})
 	})
@@ -147,6 +153,7 @@ func (expiryCheck) due(s *Shard, at Moment, out *Out) {
 	}
 	wait := max(s.cfg.RetentionCheck, cleanupResumeDelay)
 	if done {
+		// Release the memory of deleted groups and offsets.
 		s.shrink()
 	} else {
 		wait = cleanupResumeDelay
@@ -178,6 +185,7 @@ func (s *Shard) firstExpiry(id string) record.Timestamp {
 func (s *Shard) eachExpiry(id string, o *groupOffsets, yield func(t *topicOffsets, c *committedOffset, expires record.Timestamp) bool) {
 	g := s.lookupOrSimple(id)
 	members := g.hasMembers()
+	// Members that are not consumers may use any topic, so nothing expires.
 	if members && !g.usesConsumerProtocol() {
 		return
 	}
@@ -187,6 +195,8 @@ func (s *Shard) eachExpiry(id string, o *groupOffsets, yield func(t *topicOffset
 		subscribed := members && g.subscribes(t.name)
 		for j := range t.partitions {
 			c := &t.partitions[j]
+			// Keep the offsets of subscribed topics, unless they are from an earlier topic of that name,
+			// and those with a commit pending in a transaction (unstable).
 			if subscribed && c.belongsTo(topic) || o.isUnstable(t.name, c.index) {
 				continue
 			}
@@ -211,11 +221,14 @@ type deletedOffsets struct {
 	firstGroup      string // the lowest id of the affected groups
 }
 
-// tombstoneOffsets appends a tombstone for each offset that find passes to del, ordered by
-// group, topic and partition. find must stop when del returns false. At half a batch,
-// tombstoneOffsets stops and reports that it is not done: the deletion need not be atomic, and
-// other operations need room too.
+// tombstoneOffsets appends tombstones for the offsets that find selects, ordered by group, topic and
+// partition. find is called for one group at a time, and up to twice for each. It passes each offset to be
+// deleted to del, and must stop when del returns false.
+//
+// At half a batch, tombstoneOffsets stops and reports that it is not done: the deletion need not be atomic,
+// and other operations need room too.
 func (s *Shard) tombstoneOffsets(out *Out, find func(id string, o *groupOffsets, del func(t *topicOffsets, c *committedOffset) bool)) (n deletedOffsets, done bool) {
+	// First find the groups with anything to delete, so that only their ids need sorting.
 	var ids []string
 	for id, o := range s.offsets { //pawl:unordered sorted below
 		find(id, o, func(*topicOffsets, *committedOffset) bool {

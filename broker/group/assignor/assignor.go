@@ -75,6 +75,7 @@ func Assign(name string, g Group) []Assignment {
 	case name == Range:
 		w.assignRanges()
 	case w.homogeneous():
+		// This case and the next are the uniform assignor, which starts from the previous assignment.
 		w.retainOwned()
 		w.assignHomogeneous()
 	default:
@@ -113,6 +114,8 @@ func (w *workspace) homogeneous() bool {
 	first := w.Members[0].Topics
 	for i := range w.Members[1:] {
 		other := w.Members[i+1].Topics
+		// Members with the same subscription usually share one slice. Comparing addresses first then avoids
+		// comparing the elements.
 		if len(first) != len(other) || len(first) > 0 && &first[0] != &other[0] && !slices.Equal(first, other) {
 			return false
 		}
@@ -144,10 +147,12 @@ func (w *workspace) retainOwned() {
 	}
 }
 
-// eachOwned calls do for each of a member's previous partitions that it may keep, until do
-// returns false.
+// eachOwned calls do with the number of each of a member's previous partitions that still exists and that
+// the member still subscribes to, until do returns false.
 func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
 	m := &w.Members[member]
+	// The subscribed topics and the owned ones are both sorted by id, so one pass over the two matches
+	// them.
 	topics := m.Topics
 	for _, owned := range m.Owned {
 		for len(topics) > 0 && slices.Compare(w.Topics[topics[0]].ID[:], owned.Topic[:]) < 0 {
@@ -174,7 +179,8 @@ func (w *workspace) eachOwned(member int32, do func(p int32) bool) {
 // assignments converts the owners to one Assignment per member. It costs O(partitions +
 // members).
 func (w *workspace) assignments() []Assignment {
-	// First count each member's topics, so that all results can be cut from two allocations.
+	// First count each member's topics, so that all results can share two allocations. last is the latest
+	// topic that was counted for each member.
 	topicCounts, last := make([]int32, len(w.Members)), make([]int32, len(w.Members))
 	for m := range last {
 		last[m] = -1
@@ -189,6 +195,7 @@ func (w *workspace) assignments() []Assignment {
 			}
 		}
 	}
+	// Give each member an empty slice of both allocations, with exactly the capacity that it needs.
 	all, topics := make([]int32, len(w.owner)), make([]TopicPartitions, total)
 	result := make([]Assignment, len(w.Members))
 	partitions := make([][]int32, len(w.Members))
@@ -202,6 +209,8 @@ func (w *workspace) assignments() []Assignment {
 			if m == unassigned {
 				continue
 			}
+			// Append the partition to the member's buffer, partitions[m]. The member's entry for a topic is
+			// a window on that buffer, which starts empty and grows by one with each partition.
 			a := &result[m]
 			if n := len(*a); n == 0 || (*a)[n-1].Topic != w.Topics[t].ID {
 				used := len(partitions[m])
@@ -212,6 +221,7 @@ func (w *workspace) assignments() []Assignment {
 			last.Partitions = last.Partitions[:len(last.Partitions)+1]
 		}
 	}
+	// Clip each window, so that a caller's append cannot overwrite the next one.
 	for m := range result {
 		for i := range result[m] {
 			result[m][i].Partitions = slices.Clip(result[m][i].Partitions)

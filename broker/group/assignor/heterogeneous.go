@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// In this file, members and topics are indexes into w.Members and w.Topics. Partitions are numbered across
+// all topics: those of topic t run from w.first[t] up to w.first[t+1]. A member's load is the number of
+// partitions that it owns.
+
 // maxBalancePasses bounds the passes over all topics. When subscriptions overlap in a chain,
 // balancing one topic unbalances the next, and each pass roughly halves the remaining
 // imbalance.
@@ -55,6 +59,8 @@ func (w *workspace) topicOrder(subscribers [][]int32) []int32 {
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int32) int {
+		// Compare pa/na with pb/nb by cross-multiplying. In a tie, the topic with fewer subscribers is
+		// first.
 		na, nb := int64(len(subscribers[a])), int64(len(subscribers[b]))
 		pa, pb := int64(w.Topics[a].Partitions), int64(w.Topics[b].Partitions)
 		return cmp.Or(cmp.Compare(pb*na, pa*nb), cmp.Compare(na, nb))
@@ -64,6 +70,7 @@ func (w *workspace) topicOrder(subscribers [][]int32) []int32 {
 
 // assignUnowned gives each unassigned partition of a topic to its least loaded subscriber.
 func (w *workspace) assignUnowned(t int32, subscribers []int32) {
+	// least has the least loaded subscriber on top. It is built only if a partition needs it.
 	var least heap
 	for p := w.first[t]; p < w.first[t+1]; p++ {
 		if w.owner[p] != unassigned {
@@ -79,9 +86,9 @@ func (w *workspace) assignUnowned(t int32, subscribers []int32) {
 	}
 }
 
-// balanceTopic moves a topic's partitions until none of their owners has two partitions more
-// than another subscriber. head and next are scratch space for a linked list of each member's
-// partitions of the topic.
+// balanceTopic moves a topic's partitions until none of their owners has two partitions more than another
+// subscriber. head and next are scratch space for a linked list of each member's partitions of the topic:
+// head[m] is member m's first partition, next[p] is the one after p, and unassigned ends a list.
 func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (moved bool) {
 	low, high := w.load[subscribers[0]], w.load[subscribers[0]]
 	for _, m := range subscribers {
@@ -91,6 +98,7 @@ func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (move
 	if high-low < 2 {
 		return false
 	}
+	// Build the lists, backwards so that they ascend, and collect the members that own a partition.
 	var owners []int32
 	for p := w.first[t+1] - 1; p >= w.first[t]; p-- {
 		m := w.owner[p]
@@ -99,6 +107,8 @@ func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (move
 		}
 		next[p], head[m] = head[m], p
 	}
+	// least has the least loaded subscriber on top. most is keyed by negated loads, so it has the most
+	// loaded owner on top. An entry whose key no longer matches its member's load is stale.
 	least, most := w.byLoad(subscribers, 1), w.byLoad(owners, -1)
 	for len(most) > 0 {
 		if most[0].key != -w.load[most[0].member] {
@@ -117,6 +127,8 @@ func (w *workspace) balanceTopic(t int32, subscribers, head, next []int32) (move
 		w.unassign(p)
 		w.assign(p, to)
 		moved = true
+		// Update the heaps. In least, the receiver's entry sinks and the donor gets a new one. In most, the
+		// donor's entry sinks, or is removed if the donor has no partition of this topic left to give.
 		least[0].key++
 		least.down(0)
 		least.push(entry{w.load[from], from})
@@ -151,6 +163,7 @@ func (w *workspace) byLoad(members []int32, sign int32) heap {
 	return h
 }
 
+// down moves the entry at i towards the leaves until the heap is in order.
 func (h heap) down(i int) {
 	for {
 		least := i

@@ -1,13 +1,16 @@
 package assignor
 
-// assignHomogeneous is the uniform assignor for members with identical subscriptions. Loads
-// differ by at most one, and as few partitions as possible move. Unassigned partitions are
-// dealt round-robin, which spreads each topic over many members.
+// assignHomogeneous is the uniform assignor for members with identical subscriptions. It starts with each
+// member owning its previous partitions. Afterwards the members' loads, that is, their partition counts,
+// differ by at most one, and as few partitions as possible have moved. Unassigned partitions are dealt
+// round-robin, which spreads each topic over many members.
 //
 // It costs O(partitions + members).
 func (w *workspace) assignHomogeneous() {
 	n := int32(len(w.Members))
-	quota, extra := int32(len(w.owner))/n, int32(len(w.owner))%n // extra members get quota+1
+	// w.owner has one entry per partition. Every member gets quota partitions, and extra of them get one
+	// more.
+	quota, extra := int32(len(w.owner))/n, int32(len(w.owner))%n
 	// limit is each member's final load. The larger limits go first to members that already have more
 	// than the quota, so that fewer partitions move.
 	limit := make([]int32, n)
@@ -25,6 +28,7 @@ func (w *workspace) assignHomogeneous() {
 		}
 	}
 	w.revokeSurplus(limit)
+	// Deal the unassigned partitions in rounds to the members that are below their limits.
 	unfilled := make([]int32, 0, n)
 	for m := range limit {
 		if w.load[m] < limit[m] {
@@ -37,6 +41,7 @@ func (w *workspace) assignHomogeneous() {
 			continue
 		}
 		if next == len(unfilled) {
+			// A round has ended. Drop the members that have reached their limits.
 			next = 0
 			kept := unfilled[:0]
 			for _, m := range unfilled {
@@ -57,6 +62,8 @@ func (w *workspace) revokeSurplus(limit []int32) {
 		if surplus := w.load[m] - limit[m]; surplus > 0 {
 			kept := int32(0)
 			w.eachOwned(int32(m), func(p int32) bool {
+				// eachOwned lists the member's previous partitions. If two members list one, only the first
+				// has retained it.
 				if w.owner[p] != int32(m) {
 					return true
 				}

@@ -12,6 +12,7 @@ import (
 //
 // It costs O(members log members + subscriptions + partitions).
 func (w *workspace) assignRanges() {
+	// members holds indexes into w.Members, and subscribers counts the subscribers of each topic.
 	members := make([]int32, len(w.Members))
 	subscribers := make([]int32, len(w.Topics))
 	for m := range members {
@@ -24,6 +25,8 @@ func (w *workspace) assignRanges() {
 		x, y := &w.Members[a], &w.Members[b]
 		return cmp.Or(staticFirst(x.Instance, y.Instance), cmp.Compare(x.Instance, y.Instance), cmp.Compare(x.ID, y.ID))
 	})
+	// For each topic, next is its first unassigned partition, and served is how many subscribers have their
+	// range. w.first[t] converts a partition of topic t to the workspace's numbering across all topics.
 	next, served := make([]int32, len(w.Topics)), make([]int32, len(w.Topics))
 	for _, m := range members {
 		for _, t := range w.Members[m].Topics {
@@ -40,6 +43,7 @@ func (w *workspace) assignRanges() {
 	}
 }
 
+// staticFirst compares two instance ids so that a static member, which has one, precedes a dynamic member.
 func staticFirst(a, b string) int {
 	switch {
 	case (a == "") == (b == ""):

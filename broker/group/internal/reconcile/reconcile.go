@@ -82,16 +82,20 @@ func (m Member[A]) Advance(target Target[A]) Member[A] {
 	return next
 }
 
+// step makes one transition of the state machine. It leaves PreviousEpoch to the caller.
 func (m Member[A]) step(target Target[A]) Member[A] {
+	// The member has not confirmed its pending revocation, so it stays at its epoch.
 	if m.State == Unrevoked && target.MayOwn(m.Revoking) {
 		m.Assigned, m.Revoking = target.ExtendRevocation(m)
 		return m
 	}
 	d := target.Diff(m)
+	// The member may be using resources that the target takes away. It must revoke them before it advances.
 	if !d.Lost.Empty() && target.MayOwn(d.Lost) {
 		m.State, m.Assigned, m.Revoking = Unrevoked, d.Kept, d.Lost
 		return m
 	}
+	// Nothing is left to revoke. Advance to the target's epoch, with the resources that are free.
 	var none A
 	m.Epoch, m.State, m.Assigned, m.Revoking = target.Epoch(), Stable, d.Available, none
 	if d.Blocked {
