@@ -6,13 +6,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// membershipComponent runs the broker's registration, heartbeats and lease.
+// membershipComponent runs the broker's registration, heartbeats and lease. It connects the state machine
+// cluster.member to the node. Calls to that collect their effects in cluster.memberOut, and flush carries
+// them out.
+//
+// The lease is the time until which the controller will not fence this broker. In this file, cluster.office
+// is the controller runtime, which runs the metadata quorum, and Node.table holds the local replicas.
 type membershipComponent struct{ node *Node }
 
 func (mc membershipComponent) nextWake() clock.Instant { return mc.node.cluster.member.NextWake() }
 
 func (mc membershipComponent) wake(now clock.Instant) {
 	c := &mc.node.cluster
+	// DiskStalled records the state of the disk, and reports whether the member has suspended its
+	// heartbeats because of it.
 	if c.member.DiskStalled(mc.node.diskStalled(), &c.memberOut) {
 		// The broker should be fenced because its disk has stalled, so give up the Raft leadership:
 		// a controller never fences its own broker.
@@ -26,8 +33,8 @@ func (mc membershipComponent) response(r PeerReply) {
 	c.member.Answer(uint64(r.Call), r.Response, r.Err, mc.node.env.Clock.Now(), &c.memberOut)
 }
 
-// flush sends the membership's requests and acts on its events: a new lease, a completed registration,
-// the end of a controlled shutdown, or a fatal error.
+// flush sends the membership's requests and acts on its events: a new lease, a completed registration, the
+// end of a controlled shutdown, or a fatal error. It reports whether there was anything to do.
 func (mc membershipComponent) flush() bool {
 	n := mc.node
 	c := &n.cluster
@@ -42,6 +49,8 @@ func (mc membershipComponent) flush() bool {
 	for _, l := range out.Lines {
 		n.log(l.Level, l.Text, l.Attrs...)
 	}
+	// Tell the replicas and the coordinators until when they may serve reads without confirming their
+	// leadership.
 	if out.Lease != nil {
 		n.meters.lease.Set(*out.Lease, n.env.Clock.Now())
 		n.table.Lease(*out.Lease, n.moment(), &n.out)
@@ -50,8 +59,9 @@ func (mc membershipComponent) flush() bool {
 	if out.Joined {
 		n.joined()
 	}
-	// Released means that the controlled shutdown may proceed. Give up the Raft leadership, if this node
-	// has it, and complete the requests in flight.
+	// Released means that the controller has moved this broker's leaderships, or that the broker has
+	// stopped waiting for that. The node goes from leaving, in which it still serves, to stopping. It gives
+	// up the Raft leadership, if it has that, and completes the requests in flight.
 	if out.Released && n.phase == leaving {
 		n.phase = stopping
 		c.office.Resign(n.env.Clock.Now(), &c.officeOut)
@@ -63,20 +73,23 @@ func (mc membershipComponent) flush() bool {
 	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.Lines) > 0
 }
 
-// reportDirs passes the state of the data directories to the next registration or heartbeat.
+// reportDirs passes the state of the data directories to the next registration or heartbeat. pending means
+// that the controller has yet to apply that state.
 func (n *Node) reportDirs() {
 	report, pending := n.dirs.Report(n.Image())
 	n.cluster.member.ReportDirs(report, pending, n.env.Clock.Now(), &n.cluster.memberOut)
 }
 
-// updatePeers passes the addresses of all known nodes to the host.
+// updatePeers passes the addresses of all known nodes to the host, which keeps the connections to them.
+// Which address is preferred depends on whether there is a controller; see membership.Peers.
 func (n *Node) updatePeers() {
 	if c := &n.cluster; n.env.Peers != nil {
 		n.env.Peers.SetPeers(membership.Peers(c.image(), &c.knownPeers, n.cfg.ID, c.office.Log().Leader() != metadata.NoNode))
 	}
 }
 
-// learnPeerAddress records the peer address that a node has reported for itself.
+// learnPeerAddress records the peer address that a node has reported for itself. It logs a warning if the
+// address changes so quickly that two nodes seem to share the id.
 func (n *Node) learnPeerAddress(node metadata.NodeID, address string) {
 	changed, line := n.cluster.knownPeers.Met(node, address, n.env.Clock.Now())
 	if changed {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// A wall clock has jumped if it differs from the monotonic clock by more than
-	// minJump plus the allowed drift, or by more than maxJump.
+	// A wall clock has jumped if, between two readings, it differs from the monotonic clock by more than
+	// minJump plus the drift allowed for that interval, or by more than maxJump.
 	minJump, maxJump = time.Second, time.Minute
 	// defaultJumpProbation applies if Config.JumpProbation is zero.
 	defaultJumpProbation = time.Hour
@@ -45,27 +45,33 @@ func (r reading) predicts(later reading, driftPercent int) bool {
 // It ignores such a jump until the clock has run steadily for a probation period. A backward jump takes
 // effect at once, and so does a jump back to the trusted time.
 type guardedClock struct {
+	// latest is the most recent reading, and jumpedAt the time of the last jump.
 	latest   reading
 	trusted  reading // equals latest, except during the probation after a jump
 	jumpedAt clock.Instant
 }
 
-// observe takes a reading and reports whether it is a forward jump.
+// observe records a reading and reports whether it is a jump to a time ahead of the trusted one.
 func (c *guardedClock) observe(r reading, driftPercent int, probation time.Duration) (jumpedForward bool) {
 	previous := c.latest
 	c.latest = r
 	switch {
 	case !previous.valid || c.trusted.predicts(r, driftPercent):
+		// This is the first reading, or it agrees with the trusted time.
 		c.trusted = r
 	case !previous.predicts(r, driftPercent):
+		// The clock has just jumped, which starts or restarts the probation.
 		c.jumpedAt = r.taken
 		return r.wall > c.trusted.at(r.taken)
 	case r.taken.Sub(c.jumpedAt) >= probation:
+		// The clock has run steadily since its last jump for long enough to be trusted.
 		c.trusted = r
 	}
 	return false
 }
 
+// read returns the guarded time, or false before the first reading. It is the earlier of the latest and the
+// trusted time, which is why only a backward jump takes effect during the probation.
 func (c *guardedClock) read(now clock.Instant) (record.Timestamp, bool) {
 	return min(c.latest.at(now), c.trusted.at(now)), c.latest.valid
 }
@@ -79,10 +85,12 @@ func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out)
 	}
 }
 
-// ClusterTime returns the time by which data expires: the lower median of the
-// brokers' wall clocks, which one wrong clock cannot move forward. It advances
-// with the monotonic clock between heartbeats, and a heartbeat may correct it in
-// either direction. While it reports false, nothing may expire.
+// ClusterTime returns the time by which data expires: the lower median of the brokers' wall clocks, which
+// one wrong clock cannot move forward. Heartbeats carry each broker's guarded clock to the controller, and
+// the responses carry the median. A single node uses its own guarded clock.
+//
+// The time advances with the monotonic clock between heartbeats, and a response may correct it in either
+// direction. While ClusterTime reports false, nothing may expire.
 func (m *Member) ClusterTime(now clock.Instant) (record.Timestamp, bool) {
 	switch t := m.clusterTime; {
 	case m.joined && m.singleNode():

@@ -1,5 +1,8 @@
 package membership
 
+// This file logs changes of the cluster's feature level, and warns if the cluster runs below the level that
+// this node supports.
+
 import (
 	"log/slog"
 	"time"
@@ -12,8 +15,8 @@ import (
 // to be set before they log a pending upgrade.
 const bootstrapGrace = 5 * time.Second
 
-// observeLevel tracks the cluster's feature level. justJoined is set if this is
-// the first image with the registration of this process.
+// observeLevel records the cluster's feature level, and schedules or cancels the warning of
+// logPendingUpgrade. justJoined is set if this is the first image with the registration of this process.
 func (m *Member) observeLevel(image metadata.Image, justJoined bool, now clock.Instant, out *Out) {
 	previous := m.level
 	m.level = image.FeatureLevel()
@@ -25,6 +28,7 @@ func (m *Member) observeLevel(image metadata.Image, justJoined bool, now clock.I
 	case m.level >= m.cfg.MaxLevel:
 		m.upgradeNoticeAt = clock.Never
 	case justJoined && image.NeverRestarted():
+		// No broker has ever restarted, so this is a new cluster, whose level may be about to be set.
 		m.upgradeNoticeAt = now.Add(bootstrapGrace)
 	case justJoined:
 		m.upgradeNoticeAt = now

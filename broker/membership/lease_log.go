@@ -27,7 +27,9 @@ type leaseLog struct {
 // Leased reports whether the broker holds a valid lease, and so cannot have been fenced.
 func (m *Member) Leased(now clock.Instant) bool { return now < m.lease }
 
-// logLease logs the expiry of the lease and its renewal.
+// logLease warns when the lease has been expired for leaseLogAfter, and logs the renewal that follows a
+// warning. It sets checkAt to the next time at which a warning may be due. m.lease is the end of the lease:
+// 0 before the first one, and clock.Never on the only voter, whose lease does not expire.
 func (m *Member) logLease(now clock.Instant, out *Out) {
 	l := &m.leaseLog
 	l.checkAt = clock.Never
@@ -43,6 +45,7 @@ func (m *Member) logLease(now clock.Instant, out *Out) {
 		}
 	case m.lease == 0 || l.warned || !m.joined || m.shuttingDown: // no lease is expected, or already logged
 	case l.warnedAt != 0 && now.Sub(l.warnedAt) < leaseLogEvery:
+		// The previous warning is too recent, so postpone this one.
 		l.checkAt = max(due, l.warnedAt.Add(leaseLogEvery))
 	case now < due:
 		l.checkAt = due

@@ -120,13 +120,16 @@ type heartbeat struct {
 	damageReported int // the value of Member.damageAcked once this heartbeat succeeds
 }
 
-// grant is a lease that becomes valid once the image has reached index.
+// grant is a lease from a heartbeat response. It becomes valid once the image has reached index, the
+// committed offset of the metadata log in that response.
 type grant struct {
 	index metadata.Offset
 	until clock.Instant
 }
 
-// Member is a broker's registration, heartbeats and lease.
+// Member is a broker's registration, heartbeats and lease. It is a state machine: the node passes in
+// events, such as a new metadata image or a response, and carries out the effects that the methods add to
+// an Out. Setting sendAt and calling Wake is how a method sends a registration or heartbeat at once.
 type Member struct {
 	cfg        Config
 	soleVoter  bool
@@ -136,24 +139,29 @@ type Member struct {
 
 	// What the broker found on disk. It registers only once recovered is set.
 	recovered bool
-	clean     bool   // the previous process shut down cleanly
-	damaged   []byte // the encoded damaged logs, for the registration
-	keptLogs  bool   // see KeptLogs
+	clean     bool // the previous process shut down cleanly
+	// damaged encodes the logs that have lost acknowledged records, for the registration.
+	damaged  []byte
+	keptLogs bool // see KeptLogs
 
 	// The registration.
-	registerSeq   uint64               // of the request in flight, or 0
-	epoch         metadata.BrokerEpoch // -1 unless joined
-	previousEpoch metadata.BrokerEpoch // of the previous process if clean, else -1
-	joined        bool                 // the image has this process's registration
+	registerSeq uint64               // of the request in flight, or 0
+	epoch       metadata.BrokerEpoch // -1 unless joined
+	// previousEpoch is the epoch of the previous process if that shut down cleanly, and otherwise -1.
+	// Sending it in the registration tells the controller that no writes were lost.
+	previousEpoch metadata.BrokerEpoch
+	joined        bool // the image has this process's registration
 	fenced        bool
 	lastWarning   string // see warnOnce
 
 	// What the member has read from the image at offset applied.
-	applied         metadata.Offset
-	imageSeen       bool // false forces another read at the same offset
-	brokers         int  // how many are registered
+	applied   metadata.Offset
+	imageSeen bool // false forces another read at the same offset
+	brokers   int  // how many are registered
+	// diskFullInImage is what the controller has recorded, as opposed to diskFull, the current state.
 	diskFullInImage bool
 	level           metadata.FeatureLevel
+	// upgradeNoticeAt is when to warn that the feature level could be raised, or clock.Never.
 	upgradeNoticeAt clock.Instant
 
 	// Heartbeats, and what they report.
@@ -167,7 +175,8 @@ type Member struct {
 	dirsPending bool
 	degraded    bool
 	diskFull    bool
-	stalled     bool // see DiskStalled
+	// stalled suspends the heartbeats while the disk completes no writes; see DiskStalled.
+	stalled bool
 
 	// lease is the expiry of the valid lease: 0 before the first, and clock.Never for a sole
 	// voter. All grants have an index above applied.
@@ -191,9 +200,10 @@ func New(cfg Config) *Member {
 		leaseLog: leaseLog{checkAt: clock.Never}, upgradeNoticeAt: clock.Never}
 }
 
-// Recovered reports the result of log recovery, which lets the broker register. Clean means
-// that the previous process shut down cleanly. Otherwise unsynced writes may be lost, and the
-// registration tells the controller so.
+// Recovered reports the result of log recovery, which lets the broker register. directory is the id of its
+// data directory, and damaged are the logs that have lost acknowledged records. clean means that the
+// previous process shut down cleanly. Otherwise unsynced writes may be lost, and the registration tells the
+// controller so.
 func (m *Member) Recovered(directory [16]byte, damaged []wire.DamagedLog, clean bool, now clock.Instant, out *Out) {
 	m.cfg.Directory, m.clean = directory, clean
 	m.recovered, m.imageSeen = true, false
@@ -221,6 +231,7 @@ func (m *Member) ReportCandidacies(logs []byte, now clock.Instant, out *Out) {
 // ReportDirs sets the encoded report about the node's data directories (dirreport.Tag). The registration
 // carries it, and so does every heartbeat while pending says that the controller has yet to apply it.
 func (m *Member) ReportDirs(report []byte, pending bool, now clock.Instant, out *Out) {
+	// Send a heartbeat at once if the report has just become pending, or is pending with new content.
 	changed := pending && (!m.dirsPending || !slices.Equal(report, m.dirs))
 	if m.dirs, m.dirsPending = report, pending; changed && m.joined {
 		m.sendAt = min(m.sendAt, now)
@@ -237,7 +248,9 @@ func (m *Member) DiskFull(full bool, now clock.Instant, out *Out) {
 	m.Wake(now, out)
 }
 
-// KeptLogs makes the registration say that a new directory id does not mean an empty disk.
+// KeptLogs makes the registration say that the broker still has its partition logs. The caller uses it when
+// the loss of the metadata log has given the node a new directory id, which the controller would otherwise
+// take for an empty disk.
 func (m *Member) KeptLogs() { m.keptLogs = true }
 
 // SetDegraded sets whether heartbeats report that the node predicts its own failure.
@@ -249,6 +262,7 @@ func (m *Member) singleNode() bool { return m.soleVoter && m.brokers <= 1 }
 // needsHeartbeat reports whether heartbeats are due. A single node needs neither a
 // lease nor the controller's time, so it sends them only to report a change.
 func (m *Member) needsHeartbeat() bool {
+	// Below LevelCleanup the image cannot record a full disk, so the two would never come to agree.
 	diskChanged := m.diskFull != m.diskFullInImage && m.level >= metadata.LevelCleanup
 	return !m.singleNode() || m.shuttingDown || len(m.newDamage)+len(m.candidacies) > 0 || diskChanged || m.dirsPending
 }
@@ -293,6 +307,8 @@ func (m *Member) Lone(lone bool, now clock.Instant, out *Out) {
 	if lone {
 		m.setLease(clock.Never, out)
 	} else {
+		// As the only voter the node could not be fenced until now. Replace its unlimited lease with an
+		// ordinary one, as if a heartbeat had just succeeded, and start the heartbeats.
 		m.setLease(now.Add(m.leaseDuration()), out)
 		m.sendAt = now
 	}
@@ -306,6 +322,8 @@ func (m *Member) Image(image metadata.Image, applied metadata.Offset, now clock.
 		wasJoined := m.joined
 		m.observeRegistration(image, now, out)
 		m.observeLevel(image, m.joined && !wasJoined, now, out)
+		// A single node has no heartbeat scheduled. The new image may require one, as when a second broker
+		// has registered.
 		if m.soleVoter && m.sendAt == clock.Never && m.needsHeartbeat() {
 			m.sendAt = now
 		}
@@ -320,17 +338,20 @@ func (m *Member) observeRegistration(image metadata.Image, now clock.Instant, ou
 	m.brokers, m.diskFullInImage = image.BrokerCount(), ok && b.DiskFull
 	switch {
 	case ok && b.Incarnation == m.cfg.Incarnation:
+		// The registration is that of this process.
 		m.epoch, m.fenced = b.Epoch, b.Fenced
 		if !m.joined {
 			m.joined, out.Joined = true, true
 			m.sendAt = now
 		}
 	case ok && m.joined:
+		// Another process has replaced this one's registration.
 		out.Err = fmt.Errorf("%w: node %d, at %s:%d", ErrReplaced, m.cfg.Node, b.Host, b.Port)
 	case m.joined: // it was unregistered while running, so it registers again
 		m.joined, m.epoch, m.registerSeq = false, -1, 0
 		m.sendAt = now
 	case ok && m.clean:
+		// This process has not registered yet, so the registration is that of the previous one.
 		m.previousEpoch = b.Epoch
 	}
 }
@@ -350,6 +371,7 @@ func (m *Member) activateGrants(out *Out) {
 	m.setLease(lease, out)
 }
 
+// setLease sets the end of the lease, and reports a change in out. The only voter's lease never ends.
 func (m *Member) setLease(until clock.Instant, out *Out) {
 	if m.soleVoter {
 		until = clock.Never
@@ -380,19 +402,25 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 	m.sendAt = clock.Never
 	switch {
 	case m.controller == metadata.NoNode:
+		// There is no controller to send to. Leader sets sendAt again when there is one.
 	case m.epoch < 0:
+		// The process is not registered. Send a registration, unless one is already under way.
 		if m.registerSeq == 0 {
 			m.sendRegistration(out)
 		}
 	case m.joined && m.needsHeartbeat():
 		m.sendAt = now.Add(m.cfg.HeartbeatEvery)
-		// The only voter's heartbeats are never lost, but queue up while its disk is full.
+		// A node with a stalled disk skips its heartbeats, so that it gets fenced. The only voter skips
+		// them at maxInFlight, where other nodes forget the oldest: it sends them to itself, so they are
+		// never lost, but they queue up while its disk is full.
 		if !m.stalled && (!m.soleVoter || len(m.heartbeats) < maxInFlight) {
 			m.sendHeartbeat(now, out)
 		}
 	}
 }
 
+// sendRegistration sends a BrokerRegistration request. What Kafka's request has no field for goes in tagged
+// fields, which are documented with their constants.
 func (m *Member) sendRegistration(out *Out) {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = 4
@@ -433,6 +461,8 @@ func (m *Member) sendRegistration(out *Out) {
 	m.registerSeq = m.call(req, out)
 }
 
+// sendHeartbeat sends a BrokerHeartbeat request, with pawl's additions in tagged fields. If maxInFlight
+// heartbeats are unanswered, it forgets the oldest.
 func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if len(m.heartbeats) == maxInFlight {
 		m.heartbeats = m.heartbeats[1:]
@@ -456,6 +486,7 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	if m.cfg.Role != "" {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagRole, []byte(m.cfg.Role))
 	}
+	// Announce an interval longer than the default, so that the controller allows for it.
 	if m.cfg.HeartbeatEvery > DefaultConfig().HeartbeatEvery {
 		wire.SetTag(&req.UnknownTags, wire.TagInterval, m.cfg.HeartbeatEvery.Milliseconds())
 	}
@@ -475,6 +506,7 @@ func (m *Member) sendHeartbeat(now clock.Instant, out *Out) {
 	m.heartbeats = append(m.heartbeats, heartbeat{m.call(req, out), now, m.damageAcked + len(m.newDamage)})
 }
 
+// call adds a request to the active controller to out, and returns its sequence number.
 func (m *Member) call(req kmsg.Request, out *Out) uint64 {
 	m.seq++
 	out.Calls = append(out.Calls, Call{To: m.controller, Seq: m.seq, Req: req})
@@ -494,6 +526,7 @@ func (m *Member) Answer(seq uint64, resp any, err error, now clock.Instant, out 
 		m.logLease(now, out)
 		return
 	}
+	// The call has failed without a response. Retry it, unless it has been superseded.
 	assert.That(err != nil, "membership: unexpected response type")
 	if seq == m.registerSeq {
 		m.retryRegistration(now)
@@ -517,6 +550,7 @@ func (m *Member) handleRegistration(resp *kmsg.BrokerRegistrationResponse, now c
 	case 0:
 		return // the registration takes effect when it appears in the image
 	case wire.Code(metadata.ErrNotController):
+		// This is normal during an election, so retry without a warning.
 	case wire.Code(metadata.ErrInconsistentClusterID):
 		out.Err = fmt.Errorf("%w: this node's cluster id is %s", ErrOtherCluster, m.cfg.ClusterID)
 	case wire.Code(metadata.ErrUnsupportedLevel):
@@ -530,6 +564,8 @@ func (m *Member) handleRegistration(resp *kmsg.BrokerRegistrationResponse, now c
 	m.retryRegistration(now)
 }
 
+// handleHeartbeat handles the response to heartbeat seq. It ignores a response that a later one or a change
+// of controller has superseded.
 func (m *Member) handleHeartbeat(seq uint64, resp *kmsg.BrokerHeartbeatResponse, now clock.Instant, out *Out) {
 	at := -1
 	for i, b := range m.heartbeats {
@@ -552,9 +588,13 @@ func (m *Member) handleHeartbeat(seq uint64, resp *kmsg.BrokerHeartbeatResponse,
 	if t, ok := wire.GetTag(&resp.UnknownTags, wire.TagTime); ok {
 		m.clusterTime = reading{record.Timestamp(t), now, true}
 	}
+	// The controller now has the damaged logs that this heartbeat carried. Both counts are totals since
+	// recovery, so their difference is how many entries of newDamage are newly acknowledged.
 	if reported > m.damageAcked {
 		m.newDamage, m.damageAcked = m.newDamage[reported-m.damageAcked:], reported
 	}
+	// Unless the broker is fenced, the response grants a lease that starts when the heartbeat was sent.
+	// TagReadIndex is the committed offset that the image must reach first.
 	if index, ok := wire.GetTag(&resp.UnknownTags, wire.TagReadIndex); ok && !resp.IsFenced {
 		m.grants = append(m.grants, grant{metadata.Offset(index), sentAt.Add(m.leaseDuration())})
 		m.activateGrants(out)

@@ -12,16 +12,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Peers returns the nodes that self may call, with their addresses.
+// Peers returns the nodes that self may call, with their addresses. There are three sources of an address:
+// the node's registration in the image, this node's configuration, and what the node has announced in its
+// own messages. The registration is preferred, with these exceptions.
 //
-// A node that restarts at another address must be reachable before it can register. So the
-// address that a fenced node announces overrides its registration. Without a controller no node
-// can be fenced and all may have moved, so announced and configured addresses override all
-// registrations.
+// A node that restarts at another address must be reachable before it can register. So the address that a
+// fenced node announces overrides its registration. Without a controller no node can be fenced and all may
+// have moved, so announced and configured addresses override all registrations.
 //
-// A registered address is not even a fallback if it may belong to the cluster that this one
-// was copied from: while self is not registered at its own address, and if the controller has
-// marked it as stale.
+// A data directory that was copied from another cluster has registrations that point at that cluster. So no
+// registration is used while self is not registered at its own address, and neither is one that the
+// controller has marked as stale.
 func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, hasController bool) []wire.Peer {
 	var peers []wire.Peer
 	own, ok := image.Broker(self)
@@ -44,6 +45,8 @@ func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, has
 		}
 		peers = append(peers, at)
 	}
+	// Add the nodes that have no usable registration. An announced address takes precedence over a
+	// configured one.
 	for _, list := range [...][]wire.Peer{known.Heard, known.Configured} {
 		for _, p := range list {
 			if _, ok := find(peers, p.ID); p.ID != self && !ok {
@@ -125,6 +128,7 @@ func (a *Acquaintances) Met(node metadata.NodeID, address string, now clock.Inst
 		}
 	}
 	peers := slices.DeleteFunc(slices.Clone(a.Heard), same)
+	// At the limit, forget the oldest announcement.
 	if len(peers) == maxAnnounced {
 		peers = peers[1:]
 	}
@@ -132,10 +136,12 @@ func (a *Acquaintances) Met(node metadata.NodeID, address string, now clock.Inst
 	return true, nil
 }
 
-// holdAddress reports whether a change of address falls in the hold-down time, and otherwise
-// records it.
+// holdAddress reports whether a change of address must be ignored because it falls in the hold-down time.
+// The first such change of each hold-down time also returns a warning. A change that is accepted starts a
+// new hold-down time.
 func (a *Acquaintances) holdAddress(from, to wire.Peer, now clock.Instant) (held bool, line *Line) {
 	at := slices.IndexFunc(a.changes, func(m addressChange) bool { return m.node == to.ID })
+	// This is the node's first change of address.
 	if at < 0 {
 		if len(a.changes) == maxAnnounced {
 			a.changes = slices.Delete(a.changes, 0, 1)
@@ -146,8 +152,10 @@ func (a *Acquaintances) holdAddress(from, to wire.Peer, now clock.Instant) (held
 	m := &a.changes[at]
 	switch since := now.Sub(m.at); {
 	case since >= 2*m.holdDown:
+		// The address has been stable for a while, so the hold-down time starts over.
 		*m = addressChange{node: to.ID, at: now, holdDown: minHoldDown}
 	case since >= m.holdDown:
+		// The change comes soon after the hold-down time. Accept it, but hold the next one for longer.
 		*m = addressChange{node: to.ID, at: now, holdDown: min(2*m.holdDown, maxHoldDown)}
 	case m.warned:
 		return true, nil

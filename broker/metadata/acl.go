@@ -84,7 +84,8 @@ func (s ACLSet) Of(p ResourcePattern, principal string) iter.Seq[*ACL] {
 	}
 }
 
-// Patterns returns the patterns that have ACLs and match a resource.
+// Patterns returns the patterns that have ACLs and match a resource: the wildcard, the literal name, and
+// the prefixes of the name.
 func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []ResourcePattern) {
 	for _, literal := range [...]string{"*", name} {
 		p := ResourcePattern{resource, kmsg.ACLResourcePatternTypeLiteral, literal}
@@ -92,9 +93,10 @@ func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []Re
 			found = append(found, p)
 		}
 	}
-	// Find the prefixed patterns, longest first. floor is the greatest pattern name that is at most
-	// p.Name. Every stored prefix of p.Name is also a prefix of floor, so the search continues from
-	// their common prefix.
+	// Find the prefixed patterns, longest first, without looking up every prefix of the name. p.Name is the
+	// longest prefix that may still be stored, and floor is the greatest stored name that is at most
+	// p.Name. Every stored prefix of p.Name is also a prefix of floor, so p.Name shrinks to their common
+	// prefix. If that is floor itself, it is a match, and the search continues with one byte less.
 	for p := (ResourcePattern{resource, kmsg.ACLResourcePatternTypePrefixed, name}); p.Name != ""; {
 		floor, ok := s.floor(p)
 		if !ok || floor == "" {
@@ -112,6 +114,8 @@ func (s ACLSet) Patterns(resource kmsg.ACLResourceType, name string) (found []Re
 // type and pattern type.
 func (s ACLSet) floor(p ResourcePattern) (name string, ok bool) {
 	if s.tree != nil {
+		// With a zero byte appended, the key sorts after every ACL that has the name p.Name, and before
+		// those with greater names. So the first ACL below it is the one sought.
 		p.Name += "\x00"
 		s.tree.DescendLessOrEqual(&ACL{ResourcePattern: p}, func(a *ACL) bool {
 			name, ok = a.Name, a.Resource == p.Resource && a.Pattern == p.Pattern
@@ -137,7 +141,8 @@ func byACL(a, b *ACL) bool {
 		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission)) < 0
 }
 
-// changeACL applies an ACLChange record.
+// changeACL applies an ACLChange record. It clones the tree, which earlier images share. m.add and m.remove
+// only keep the image's Hash up to date.
 func (m *Image) changeACL(r *ACLChange) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("an ACL needs feature level %d", LevelOperations)

@@ -24,6 +24,9 @@ func Apply(m Image, offset Offset, records []Record) (Image, Delta, error) {
 	return next, computeDelta(m, next, records), nil
 }
 
+// clone returns an image that can be changed without affecting m. The B-trees are copy-on-write, so this is
+// cheap. Those of ACLs, quotas, credentials and group configs are cloned only by the records that change
+// them.
 func (m Image) clone() Image {
 	m.byName = cloneTree(m.byName, byName)
 	m.byID = cloneTree(m.byID, byKey)
@@ -44,6 +47,7 @@ func (m Image) clone() Image {
 	return m
 }
 
+// cloneTree returns a copy-on-write clone of t, or an empty tree with the given order if t is nil.
 func cloneTree[T any](t *btree.BTreeG[T], less btree.LessFunc[T]) *btree.BTreeG[T] {
 	if t == nil {
 		return btree.NewG(32, less)
@@ -114,6 +118,8 @@ func (m *Image) apply(r Record) error {
 
 func (m *Image) registerBroker(r *RegisterBroker) error {
 	old, registered := m.Broker(r.Node)
+	// A record with the current epoch and incarnation updates the existing registration. Any other replaces
+	// it, and needs a higher epoch.
 	amends := registered && r.Epoch == old.Epoch && r.Incarnation == old.Incarnation
 	if registered && r.Epoch <= old.Epoch && !amends {
 		return fmt.Errorf("broker has epoch %d", old.Epoch)
@@ -128,6 +134,7 @@ func (m *Image) registerBroker(r *RegisterBroker) error {
 		m.remove(old)
 	}
 	b := *r
+	// The image stores a copy, since records are immutable and this field is set here (see ChangedAt).
 	b.at = m.offset
 	m.brokers.ReplaceOrInsert(&b)
 	m.add(&b)
@@ -149,6 +156,7 @@ func (m *Image) changeBroker(r *BrokerChange) error {
 }
 
 func (m *Image) configureBroker(r *ConfigureBroker) error {
+	// The only valid negative ids are the pseudo-nodes EveryBroker (-1) and OwnFile (-2).
 	if r.Node < OwnFile || r.Name == "" {
 		return fmt.Errorf("unknown broker or config")
 	}
@@ -163,6 +171,8 @@ func (m *Image) configureBroker(r *ConfigureBroker) error {
 	return nil
 }
 
+// setNextEpoch sets the lowest unassigned broker epoch. As with nextProducerID, the value 0 has no record
+// in a snapshot and so is not part of the Hash.
 func (m *Image) setNextEpoch(next BrokerEpoch) {
 	if m.nextEpoch > 0 {
 		m.remove(&BrokerEpochs{m.nextEpoch})
@@ -200,6 +210,7 @@ func (m *Image) addTopic(r *AddTopic) error {
 	}
 	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs}
 	m.replaceTopic(t)
+	// byFolded indexes the names with '.' replaced by '_', for Collides.
 	m.byFolded.ReplaceOrInsert(foldedName{folded(t.Name), t.Name})
 	m.add(r)
 	return nil
@@ -240,6 +251,8 @@ func (m *Image) rememberDeleted(id TopicID) {
 	}
 }
 
+// setPartition replaces an existing partition with a newer state, or adds a partition, which must have the
+// topic's next index.
 func (m *Image) setPartition(r *Partition) error {
 	if err := r.validate(); err != nil {
 		return err
@@ -287,6 +300,7 @@ func (m *Image) updateIndexes(before, after *Partition) {
 			m.hosted.ReplaceOrInsert(keyOf(to.Topic, to.Index).on(n))
 		}
 	}
+	// list keeps t equal to the set of partitions for which listed is true.
 	list := func(t *btree.BTreeG[keyed[Partition]], listed func(*Partition) bool) {
 		switch {
 		case after != nil && listed(after):
@@ -324,6 +338,7 @@ func (p *Partition) validate() error {
 			return fmt.Errorf("replica %d is negative or is listed twice", n)
 		}
 	}
+	// Each list must be a subset of Replicas without duplicates, and share no node with disjointFrom.
 	for _, list := range [...]struct {
 		what                string
 		nodes, disjointFrom []NodeID
@@ -368,6 +383,8 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 	return nil
 }
 
+// replaceTopic stores t in the indexes by name and by id. The caller updates the Hash if needed; the
+// partition count is not part of it.
 func (m *Image) replaceTopic(t *Topic) {
 	m.byName.ReplaceOrInsert(namedTopic{t.Name, t})
 	m.byID.ReplaceOrInsert(keyed[Topic]{keyOf(t.ID, 0), t})

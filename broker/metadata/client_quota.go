@@ -28,6 +28,7 @@ func (n QuotaName) String() string {
 	return strconv.Quote(n.Name)
 }
 
+// compare orders absent components first, then named ones by name, then the default.
 func (n QuotaName) compare(o QuotaName) int {
 	rank := func(n QuotaName) (r int) {
 		if n.Present {
@@ -74,14 +75,17 @@ func (r *ClientQuota) String() string {
 // Millionths returns the magnitude of the value times a million. Values above 2^40 count
 // as 2^40.
 func (r *ClientQuota) Millionths() int64 {
-	// Decode the float with integer arithmetic, which gives the same result on every machine. Keep 40
-	// bits of the fraction, so that the product fits in 64 bits, and round to nearest.
+	// Decode the float with integer arithmetic, which gives the same result on every machine. A float64 has
+	// a sign bit, an 11-bit exponent that is stored with a bias, and 52 fraction bits after an implicit
+	// leading 1. Keep 40 bits of the fraction, so that the product with a million fits in 64 bits.
 	const fractionBits, bias, keptBits = 52, 1023, 40
 	exponent := int(r.ValueBits>>fractionBits&0x7ff) - bias
 	if exponent >= keptBits {
 		return 1e6 << keptBits
 	}
 	significand := (r.ValueBits&(1<<fractionBits-1) | 1<<fractionBits) >> (fractionBits - keptBits)
+	// The value is significand * 2^(exponent-keptBits). To round to nearest, shift by one bit less, add 1,
+	// and shift out the last bit.
 	return int64((significand*1e6>>(keptBits-exponent-1) + 1) >> 1)
 }
 
@@ -107,6 +111,8 @@ func byQuota(a, b *ClientQuota) bool {
 	return cmp.Or(x.User.compare(y.User), x.ClientID.compare(y.ClientID), cmp.Compare(a.Key, b.Key)) < 0
 }
 
+// setQuota applies a ClientQuota record. It clones the tree, which earlier images share. m.add and m.remove
+// only keep the image's Hash up to date.
 func (m *Image) setQuota(r *ClientQuota) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("a client quota needs feature level %d", LevelOperations)

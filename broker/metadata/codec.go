@@ -46,6 +46,7 @@ func Decode(b []byte) ([]Record, error) {
 	for len(d.b) > 0 {
 		at := len(b) - len(d.b)
 		k := kind(d.byte())
+		// Each body gets its own decoder, so that it cannot read into the next record.
 		body := decoder{b: d.bytes(d.length(1))}
 		r := body.record(k)
 		switch {
@@ -56,7 +57,9 @@ func Decode(b []byte) ([]Record, error) {
 		case body.bad || len(body.b) > 0:
 			return nil, fmt.Errorf("%w: record at byte %d, of type %d, does not match its length of %d bytes", ErrMalformed, at, k, len(body.all))
 		}
-		if f, ok := r.(*SetFeatureLevel); ok { // the records after it may be of unknown kinds
+		// Stop at a feature level that this release does not support. The records after it may be of
+		// unknown kinds, and this error says why.
+		if f, ok := r.(*SetFeatureLevel); ok {
 			if err := f.Level.CheckSupported(NewestLevel); err != nil {
 				return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 			}
@@ -66,6 +69,11 @@ func Decode(b []byte) ([]Record, error) {
 	return records, nil
 }
 
+// record decodes a body of kind k, or returns nil for an unknown kind. Go evaluates the calls in a
+// composite literal from left to right, so their order is that of the encoded fields.
+//
+// RegisterBroker and Partition have several kinds each. A newer kind has the fields of the older one,
+// followed by any that it adds. Their kind methods choose the oldest that can hold the record.
 func (d *decoder) record(k kind) Record {
 	d.all = d.b
 	switch k {
@@ -271,6 +279,7 @@ func (d *decoder) bytes(n int) []byte {
 
 func (d *decoder) uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
+	// A final zero byte means that the varint is longer than necessary, which is not canonical.
 	if n <= 0 || n > 1 && d.b[n-1] == 0 {
 		d.fail()
 		return 0
@@ -290,6 +299,7 @@ func (d *decoder) length(size int) int {
 	return int(v)
 }
 
+// int64 reads a zig-zag varint. It builds on uvarint to get the check of minimal length.
 func (d *decoder) int64() int64 {
 	u := d.uvarint()
 	return int64(u>>1) ^ -int64(u&1)
@@ -341,6 +351,7 @@ func (d *decoder) nodes() []NodeID {
 }
 
 func (d *decoder) configs() []Config {
+	// A config takes at least two bytes: the lengths of its name and its value.
 	n := d.length(2)
 	if n == 0 {
 		return nil

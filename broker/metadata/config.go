@@ -96,8 +96,9 @@ func (d *ConfigDef) Validate(value string) error {
 	return nil
 }
 
-// checkLevel rejects a setting that a node of an older release would ignore. The
-// zero level is that of a BrokerConfig without an image, and allows everything.
+// checkLevel rejects a setting if the cluster's feature level is below d.Level, because a node of an older
+// release would ignore it. A level of zero means that the cluster's level is not known, as for the static
+// configuration, and allows everything.
 func (d *ConfigDef) checkLevel(level FeatureLevel) error {
 	if level != 0 && level < d.Level {
 		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", ErrInvalidConfig, d.Name, FeatureName, d.Level)
@@ -116,6 +117,7 @@ func sortedConfigs(tables ...[]*ConfigDef) []*ConfigDef {
 	return defs
 }
 
+// splitList splits a comma-separated value and trims its elements. The empty value has one empty element.
 func splitList(value string) []string {
 	list := strings.Split(value, ",")
 	for i := range list {
@@ -133,7 +135,9 @@ func findConfig(table []*ConfigDef, name string) (*ConfigDef, bool) {
 	return table[i], true
 }
 
-// validateConfigs validates the overrides of a resource and sorts them by name.
+// validateConfigs validates the settings of a resource against the definitions in table, and returns them
+// sorted by name. If a name is repeated, the last value wins. resource is the word for error messages, such
+// as "topic".
 func validateConfigs(resource string, table []*ConfigDef, configs []Config, level FeatureLevel) (sorted []Config, err error) {
 	for _, c := range configs {
 		d, ok := findConfig(table, c.Name)

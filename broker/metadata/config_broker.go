@@ -15,7 +15,9 @@ type BrokerConfig struct {
 	// own and all are the dynamic settings for this broker and for all brokers (KIP-226),
 	// sorted by name. The order of precedence is own, all, set.
 	own, all []Config
-	level    FeatureLevel // of the image given to On, or zero
+	// level is the cluster's feature level. It is zero, and own and all are empty, until the method On has
+	// applied a metadata image.
+	level FeatureLevel
 }
 
 // NewBrokerConfig returns a configuration with the given static settings, or an
@@ -58,6 +60,7 @@ func (b BrokerConfig) Inert() []string {
 func (b BrokerConfig) Text(name string) string {
 	d, ok := findConfig(brokerConfigs, name)
 	assert.That(ok, "metadata: no such broker configuration")
+	// levels returns own, all and set, in that order. They are unrelated to the feature level.
 	for _, level := range b.levels() {
 		if value, ok := find(level.configs, name); ok {
 			return strings.TrimSpace(value)

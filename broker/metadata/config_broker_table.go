@@ -3,8 +3,12 @@ package metadata
 // brokerConfigs is every broker setting, sorted by name.
 var brokerConfigs = sortedConfigs(effectiveBrokerConfigs, ignoredBrokerConfigs)
 
-// effectiveBrokerConfigs are the broker settings that take effect or are rejected. Names
-// and types are Kafka's, except for those that begin with "pawl.".
+// effectiveBrokerConfigs are the broker settings that take effect or are rejected. Names and types are
+// Kafka's, except for those that begin with "pawl.".
+//
+// A Null setting has no default, and a ReadOnly one cannot be changed while the broker runs. An unsupported
+// one is accepted only at its default. Level is the feature level that the cluster needs before clients may
+// set it.
 var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "advertised.listeners", Type: ListConfig, Null: true, ReadOnly: true,
 		Doc: "Addresses published to the clients of each listener, as NAME://host:port. A single node defaults to the address that the client connected to, a cluster to listeners."},

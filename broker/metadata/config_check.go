@@ -1,6 +1,7 @@
 package metadata
 
-// This file has the functions that validate the values of settings, for ConfigDef.Check.
+// This file has the functions that validate the values of settings, for ConfigDef.Check. A value
+// reaches them trimmed and already checked against its type, so they ignore parse errors.
 
 import (
 	"errors"
@@ -10,7 +11,7 @@ import (
 	"strings"
 )
 
-// atLeastOne checks a decimal number.
+// atLeastOne checks that a decimal number is at least 1. millionths parses it into units of 0.000001.
 func atLeastOne(value string) error {
 	if n, _ := millionths(value); n < 1_000_000 {
 		return errors.New("want at least 1")
@@ -46,6 +47,7 @@ func between(least, most int64) func(string) error {
 	}
 }
 
+// ratio checks that a decimal number is between 0 and 1.
 func ratio(value string) error {
 	if n, _ := millionths(value); n < 0 || n > 1_000_000 {
 		return fmt.Errorf("want 0 to 1")
@@ -82,6 +84,7 @@ func someOf(values ...string) func(string) error {
 	}
 }
 
+// gzipLevel accepts 1 to 9, and -1 for the codec's default.
 func gzipLevel(value string) error {
 	if value == "-1" {
 		return nil

@@ -5,12 +5,15 @@ package metadata
 
 import "slices"
 
-// Describe returns the broker's settings, sorted by name.
+// Describe returns the broker's settings, sorted by name. As in Kafka, the synonyms of a setting are all
+// the values that could apply to it, from every source and under every equivalent name, by precedence.
 func (b BrokerConfig) Describe() []ConfigValue {
 	values := make([]ConfigValue, 0, len(alterableBrokerConfigs))
 	for _, d := range alterableBrokerConfigs {
 		v := ConfigValue{Def: d, Value: d.Default, Null: d.Null, Source: FromDefault}
 		synonyms := b.synonyms(synonymsOf(d.Name))
+		// The setting's value is the first synonym with its own name. Those before it belong to equivalent
+		// settings, such as log.retention.ms for log.retention.hours, and are left out.
 		if i := slices.IndexFunc(synonyms, func(s SynonymValue) bool { return s.Name == d.Name }); i >= 0 {
 			v.Value, v.Null, v.Source, v.Synonyms = synonyms[i].Value, false, synonyms[i].Source, synonyms[i:]
 		}
@@ -43,13 +46,17 @@ func DescribeGroupConfigs(configs []Config, b BrokerConfig) []ConfigValue {
 	return describeOverrides(groupConfigs, configs, FromGroup, b)
 }
 
+// describeOverrides describes the topic or group settings that table defines. overrides are the values set
+// on the topic or group, and source is the source to report for them. A setting without an override
+// inherits from the broker settings in its Inherits.
 func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSource, b BrokerConfig) []ConfigValue {
 	values := make([]ConfigValue, 0, len(table))
 	for _, d := range table {
 		v := ConfigValue{Def: d, Synonyms: b.synonyms(d.Inherits)}
 		v.Value, v.Source = d.resolve(overrides, source, b)
 		v.Value = d.Type.canonical(v.Value)
-		// Kafka omits a default that only a fallback such as log.retention.hours has.
+		// Kafka lists no synonyms if none of the broker settings is set and the preferred one (such as
+		// log.retention.ms) has no default, although a fallback (log.retention.hours) has one.
 		if len(v.Synonyms) > 0 && v.Synonyms[0].Source == FromDefault && v.Synonyms[0].Name != d.Inherits[0].Name {
 			v.Synonyms = nil
 		}
@@ -63,7 +70,10 @@ func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSour
 	return values
 }
 
-// resolve returns the value of a topic or group setting. An override has the given source.
+// resolve returns the value of a topic or group setting, and its source. The value is the override if there
+// is one, which has the given source. Otherwise it is the first inherited broker setting that is set,
+// converted to this setting's unit, or else the default. b.levels lists the sources of broker settings by
+// precedence: dynamic for this broker, dynamic for all brokers, and static.
 func (d *ConfigDef) resolve(overrides []Config, source ConfigSource, b BrokerConfig) (string, ConfigSource) {
 	if value, ok := find(overrides, d.Name); ok {
 		return value, source

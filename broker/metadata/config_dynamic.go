@@ -22,6 +22,8 @@ func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
 	if node >= 0 {
 		b.own = m.BrokerConfigs(node)
 	}
+	// Put the controller's value into the sorted static settings, which are cloned because other copies of
+	// b share them.
 	value, ok := m.BrokerConfig(OwnFile, minISR)
 	i, found := slices.BinarySearchFunc(b.set, Config{Name: minISR}, compareConfig)
 	if ok {
@@ -36,7 +38,7 @@ func (b BrokerConfig) On(m Image, node NodeID) BrokerConfig {
 
 const minISR = "min.insync.replicas"
 
-// level is one source of broker settings.
+// level is one source of broker settings. It is unrelated to the feature level in BrokerConfig.level.
 type level struct {
 	configs []Config
 	source  ConfigSource
@@ -55,18 +57,22 @@ func ValidateDynamic(node NodeID, c Config) error {
 	case !ok && !isHostConfig(c.Name):
 		return unknownConfig(ErrInvalidRequest, "broker", c.Name, alterableBrokerConfigs)
 	case !ok || d.ReadOnly:
+		// A name that is not in the table, but passed the case above, is one that the host process reads
+		// only at startup, such as a TLS setting.
 		return fmt.Errorf("%w: %s cannot be updated dynamically", ErrInvalidRequest, c.Name)
 	case node == EveryBroker && isListenerConfig(c.Name):
 		return fmt.Errorf("%w: %s cannot be set cluster-wide, only for one broker", ErrInvalidRequest, c.Name)
 	case node != EveryBroker && c.Name == minISR:
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", ErrInvalidConfig, c.Name)
 	}
+	// Validate returns an ErrInvalidConfig. Keep its text, but replace that error with ErrInvalidRequest.
 	if err := d.Validate(c.Value); err != nil {
 		return fmt.Errorf("%w: %s", ErrInvalidRequest, strings.TrimPrefix(err.Error(), ErrInvalidConfig.Error()+": "))
 	}
 	return nil
 }
 
+// isListenerConfig reports whether a setting belongs to the security configuration of listeners.
 func isListenerConfig(name string) bool {
 	return strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") || name == "principal.builder.class"
 }

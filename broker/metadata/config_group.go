@@ -8,7 +8,9 @@ import (
 	"strings"
 )
 
-// groupConfigs is every group setting (KIP-848), sorted by name.
+// groupConfigs is every group setting (KIP-848), sorted by name. An override is a value that is set for one
+// group. Without one, the group uses the broker setting in Inherits. Inert settings are accepted but have
+// no effect, and their Doc says why.
 var groupConfigs = []*ConfigDef{
 	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: same("group.consumer.assignment.interval.ms"),
 		Level: LevelCompatibility, Inert: true, Doc: immediateDecisions},
@@ -38,23 +40,27 @@ func ValidateGroupConfigs(configs []Config, b BrokerConfig) error {
 		if !strings.HasSuffix(c.Name, ".ms") { // only times have bounds
 			continue
 		}
+		// between returns a check of the range, which is applied to the value at once.
 		if least, most := b.groupBounds(c.Name); between(least, most)(strings.TrimSpace(c.Value)) != nil {
 			return fmt.Errorf("%w: %s is %q, want %d to %d, the broker's %s and %s",
 				ErrInvalidConfig, c.Name, c.Value, least, most, groupBound("min", c.Name), groupBound("max", c.Name))
 		}
 	}
+	// millis returns the effective value of a setting: the override, or else the broker's.
 	millis := func(name string) int64 {
 		d, _ := findConfig(groupConfigs, name)
 		value, _ := d.resolve(configs, FromGroup, b)
 		return parseLong(value)
 	}
+	// A group without overrides is accepted even if the broker's own settings break this rule.
 	if session, heartbeat := millis("consumer.session.timeout.ms"), millis("consumer.heartbeat.interval.ms"); session <= heartbeat && len(configs) > 0 {
 		return fmt.Errorf("%w: consumer.session.timeout.ms is %d, but must exceed consumer.heartbeat.interval.ms, which is %d", ErrInvalidConfig, session, heartbeat)
 	}
 	return nil
 }
 
-// groupBound names the broker setting that is the "min" or "max" of a group setting.
+// groupBound names the broker setting that is the "min" or "max" of a group setting. For example, the "min"
+// of consumer.session.timeout.ms is group.consumer.min.session.timeout.ms.
 func groupBound(side, name string) string {
 	return "group.consumer." + side + strings.TrimPrefix(name, "consumer")
 }
@@ -92,6 +98,8 @@ func byGroupAndName(a, b ConfigureGroup) bool {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Name, b.Name)) < 0
 }
 
+// configureGroup applies a ConfigureGroup record. It clones the tree, which earlier images share. m.add and
+// m.remove only keep the image's Hash up to date.
 func (m *Image) configureGroup(r *ConfigureGroup) error {
 	if m.FeatureLevel() < LevelCompatibility {
 		return fmt.Errorf("a group config needs feature level %d", LevelCompatibility)

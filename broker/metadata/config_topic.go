@@ -17,8 +17,12 @@ const (
 	unlimitedRecordBytes = 2147483639 // the default of max.decompressed.message.bytes
 )
 
-// topicConfigs defines every topic setting, sorted by name. Names, types and defaults are Kafka's,
-// except for the settings that begin with "pawl.".
+// topicConfigs defines every topic setting, sorted by name. Names, types and defaults are Kafka's, except
+// for the settings that begin with "pawl.".
+//
+// Inherits names the broker settings that supply the value if the topic has none. An Inert setting is
+// accepted but has no effect, and its Doc gives the reason. An unsupported one is accepted only at its
+// default. Level is the feature level that the cluster needs before clients may set it.
 var topicConfigs = []*ConfigDef{
 	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: cleanupPolicy, Inherits: same("log.cleanup.policy"),
 		Doc: "delete removes old segments by age and size; compact keeps the latest record of each key and rejects records without a key. Both may be listed. With neither, nothing is removed."},

@@ -11,6 +11,8 @@ import (
 	"strings"
 )
 
+// check returns an error unless value has the syntax of type t. Strings, lists, classes and secrets accept
+// any value.
 func (t ConfigType) check(value string) error {
 	value = strings.TrimSpace(value)
 	switch t {
@@ -59,8 +61,9 @@ func (t ConfigType) canonical(value string) string {
 	return value
 }
 
-// decimal is a number that was parsed without floating point, so that the result is the
-// same on every machine.
+// decimal is a number that was parsed without floating point, so that the result is the same on every
+// machine. Its magnitude is 0.digits times 10^point: 12.5 has the digits "125" and point 2, and 0.05 has
+// "5" and -1. Zero has no digits and point 0.
 type decimal struct {
 	negative bool
 	digits   string // without leading or trailing zeros
@@ -70,6 +73,7 @@ type decimal struct {
 // parseDecimal reads the decimal syntax of Java's Double.parseDouble.
 func parseDecimal(value string) (d decimal, ok bool) {
 	value = strings.ToLower(value)
+	// Java allows a suffix for the type, double or float.
 	if strings.HasSuffix(value, "d") || strings.HasSuffix(value, "f") {
 		value = value[:len(value)-1]
 	}
@@ -80,6 +84,7 @@ func parseDecimal(value string) (d decimal, ok bool) {
 	whole, fraction, _ := strings.Cut(mantissa, ".")
 	digits := whole + fraction
 	shift, err := strconv.ParseInt(exponent, 10, 16)
+	// There must be at least one digit, nothing but digits, and a valid exponent if there is an "e".
 	if digits == "" || strings.Trim(digits, "0123456789") != "" || scaled && err != nil {
 		return decimal{}, false
 	}
@@ -94,10 +99,12 @@ func (d decimal) String() string {
 	var text string
 	switch {
 	case d.point < -2 || d.point > 7:
+		// Java uses scientific notation below 0.001 and from 10^7 on.
 		text = fmt.Sprintf("%s.%sE%d", d.digits[:1], cmp.Or(d.digits[1:], "0"), d.point-1)
 	case d.point <= 0:
 		text = "0." + strings.Repeat("0", -d.point) + cmp.Or(d.digits, "0")
 	default:
+		// Pad with zeros, so that at least one digit follows the decimal point.
 		digits := d.digits + strings.Repeat("0", max(d.point+1-len(d.digits), 0))
 		text = digits[:d.point] + "." + digits[d.point:]
 	}
@@ -111,6 +118,8 @@ func (d decimal) String() string {
 // large values saturate.
 func millionths(value string) (n int64, ok bool) {
 	d, ok := parseDecimal(value)
+	// Take the digits up to the sixth decimal place, and zeros once they run out. After a parse error there
+	// are no digits, so n is 0.
 	for i := range d.point + 6 {
 		if n >= math.MaxInt64/10 {
 			n = math.MaxInt64

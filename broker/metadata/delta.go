@@ -31,6 +31,7 @@ func computeDelta(m, next Image, records []Record) Delta {
 		d.FeatureLevel = next.level
 	}
 	seen := map[TopicID]bool{}
+	// topic adds a topic to Created, Deleted or Configured by comparing the two images, at most once.
 	topic := func(id TopicID) {
 		if seen[id] {
 			return
@@ -84,6 +85,7 @@ func computeDelta(m, next Image, records []Record) Delta {
 	slices.Sort(d.LogDirs)
 	d.LogDirs = slices.Compact(d.LogDirs)
 	slices.SortStableFunc(d.Partitions, comparePartition)
+	// Several records for one partition have all added the same pointer from next, so Compact removes them.
 	d.Partitions = slices.Compact(d.Partitions)
 	return d
 }

@@ -41,8 +41,9 @@ const NewestLevel = LevelLogDirs
 // FeatureLevel returns the cluster's finalized level.
 func (m Image) FeatureLevel() FeatureLevel { return cmp.Or(m.level, LevelBase) }
 
-// NeverRestarted reports whether every broker process that ever registered is
-// still registered. Such a cluster cannot have been upgraded from another release.
+// NeverRestarted reports whether every broker process that ever registered is still registered. Such a
+// cluster cannot have been upgraded from another release. Each registration takes the next broker epoch,
+// starting at 0, so nextEpoch is the number of registrations so far.
 func (m Image) NeverRestarted() bool { return m.nextEpoch == BrokerEpoch(m.BrokerCount()) }
 
 // CheckSupported returns an ErrUnsupportedLevel if a node that supports levels
@@ -55,6 +56,8 @@ func (l FeatureLevel) CheckSupported(highest FeatureLevel) error {
 		ErrUnsupportedLevel, FeatureName, l, highest)
 }
 
+// setFeatureLevel applies a SetFeatureLevel record. m.add and m.remove only keep the image's Hash up to
+// date.
 func (m *Image) setFeatureLevel(r *SetFeatureLevel) error {
 	if r.Level <= m.FeatureLevel() {
 		return fmt.Errorf("the level is already %d", m.FeatureLevel())

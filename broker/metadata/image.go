@@ -33,27 +33,31 @@ type Broker = RegisterBroker
 // trees of the image that it starts from, which is not safe for concurrent use, so images
 // derived from one another must stay on one goroutine.
 type Image struct {
-	offset          Offset
-	byName          *btree.BTreeG[namedTopic]
-	byID            *btree.BTreeG[keyed[Topic]]
-	byFolded        *btree.BTreeG[foldedName]       // by name with '.' replaced by '_', for Collides
-	partitions      *btree.BTreeG[keyed[Partition]] // by topic id, then index
-	hosted          *btree.BTreeG[replica]          // one entry per replica, by node, for PartitionsOf
+	offset Offset
+	// The trees are nil in the zero Image. The helpers that read them (get, lookup, all, values and count)
+	// treat nil as empty.
+	byName     *btree.BTreeG[namedTopic]
+	byID       *btree.BTreeG[keyed[Topic]]
+	byFolded   *btree.BTreeG[foldedName]       // by name with '.' replaced by '_', for Collides
+	partitions *btree.BTreeG[keyed[Partition]] // by topic id, then index
+	hosted     *btree.BTreeG[replica]          // one entry per replica, by node, for PartitionsOf
+	// These three are the subsets of partitions that the methods of the same names return.
 	leaderless      *btree.BTreeG[keyed[Partition]]
 	underReplicated *btree.BTreeG[keyed[Partition]]
 	reassigning     *btree.BTreeG[keyed[Partition]]
-	plan            *btree.BTreeG[keyed[PlannedMove]]
-	brokers         *btree.BTreeG[*Broker]
-	brokerConfigs   *btree.BTreeG[brokerConfig]
-	deleted         *btree.BTreeG[tombstone] // in order of deletion
-	deletedIDs      *btree.BTreeG[TopicID]
-	logDirs         *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
-	replicaDirs     *btree.BTreeG[replicaDir]
-	deletions       uint64 // seq of the next tombstone
-	nextProducerID  record.ProducerID
-	nextEpoch       BrokerEpoch
-	level           FeatureLevel // zero until a record sets it
-	sum             uint64       // the value of Hash
+	// plan has the replica moves that the controller has planned and not finished.
+	plan           *btree.BTreeG[keyed[PlannedMove]]
+	brokers        *btree.BTreeG[*Broker]
+	brokerConfigs  *btree.BTreeG[brokerConfig]
+	deleted        *btree.BTreeG[tombstone] // in order of deletion
+	deletedIDs     *btree.BTreeG[TopicID]
+	logDirs        *btree.BTreeG[*LogDirs] // nil until the first record, like replicaDirs
+	replicaDirs    *btree.BTreeG[replicaDir]
+	deletions      uint64 // seq of the next tombstone
+	nextProducerID record.ProducerID
+	nextEpoch      BrokerEpoch
+	level          FeatureLevel // zero until a record sets it
+	sum            uint64       // the value of Hash
 
 	// These are cloned by the records that change them, not by every Apply.
 	acls         ACLSet
@@ -62,6 +66,7 @@ type Image struct {
 	groupConfigs *btree.BTreeG[ConfigureGroup]   // likewise
 }
 
+// tombstone is the id of a deleted topic. seq orders the deletions, so that the oldest is forgotten first.
 type tombstone struct {
 	seq uint64
 	id  TopicID
@@ -177,6 +182,7 @@ func (m Image) MinISR(t *Topic) int {
 			value, ok = m.BrokerConfig(node, name)
 		}
 	}
+	// If no source has the setting, value is empty and does not parse. Kafka's default of 1 then applies.
 	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32)
 	if err != nil {
 		return 1
@@ -297,7 +303,9 @@ func (m Image) appendSecurityRecords(records []Record) []Record {
 		records = append(records, c)
 	}
 	if m.HadSCRAMCredentials() && count(m.credentials) == 0 {
-		records = append(records, &SCRAMCredential{}) // an empty deletion preserves HadSCRAMCredentials
+		// All credentials have been deleted. The zero record deletes nothing, but applying it creates the
+		// tree, so that HadSCRAMCredentials is still true in an image built from this snapshot.
+		records = append(records, &SCRAMCredential{})
 	}
 	return records
 }

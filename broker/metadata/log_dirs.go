@@ -94,6 +94,8 @@ func (r *LogDirs) Find(id DirID) LogDir {
 	return LogDir{ID: id, Offline: true}
 }
 
+// setLogDirs applies a LogDirs record. The first such record creates both trees. Here and below, m.add and
+// m.remove only keep the image's Hash up to date.
 func (m *Image) setLogDirs(r *LogDirs) error {
 	switch {
 	case m.FeatureLevel() < LevelLogDirs:
@@ -111,7 +113,9 @@ func (m *Image) setLogDirs(r *LogDirs) error {
 	return nil
 }
 
+// setReplicaDir applies a ReplicaDir record. An assignment to the first directory is stored as no entry.
 func (m *Image) setReplicaDir(r *ReplicaDir) error {
+	// key identifies the replica by partition and node. m.hosted has the keys of all replicas.
 	key := keyOf(r.Topic, r.Index).on(r.Node)
 	if !m.hosted.Has(key) || m.LogDirs(r.Node) == nil {
 		return errors.New("the node has no such replica, or no directories")
@@ -163,6 +167,7 @@ func (r *LogDirs) encode(b []byte) []byte {
 
 func (d *decoder) logDirs() *LogDirs {
 	r := &LogDirs{Node: NodeID(d.int32()), Version: d.int64()}
+	// Read the number of directories, each of which takes an id and two booleans.
 	for range d.length(len(DirID{}) + 2) {
 		r.Dirs = append(r.Dirs, LogDir{d.id(), d.bool(), d.bool()})
 	}

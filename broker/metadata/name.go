@@ -29,6 +29,7 @@ func GroupPartition(group string, partitions int32) int32 {
 	for _, unit := range utf16.Encode([]rune(group)) {
 		h = 31*h + int32(unit)
 	}
+	// This value has no absolute value in 32 bits. Kafka maps it to 0.
 	if h == math.MinInt32 {
 		return 0
 	}

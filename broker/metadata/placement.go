@@ -54,8 +54,8 @@ func (m Image) AcceptsReplicas(node NodeID) bool {
 	return registered && !m.Cordoned(node) && !m.DedicatedController(node)
 }
 
-// PlacementNodes counts the nodes that accept replicas, in a cluster that will have at
-// least minNodes once all have registered.
+// PlacementNodes counts the nodes that accept replicas, in a cluster that will have at least minNodes once
+// all have registered. It assumes that those which have yet to register will accept replicas.
 func (m Image) PlacementNodes(minNodes int) int {
 	nodes := max(minNodes, m.BrokerCount())
 	for b := range m.Brokers() {

@@ -36,6 +36,7 @@ func (m Image) PlannedMoves() iter.Seq[*PlannedMove] { return values(m.plan) }
 // PlannedMoveCount returns the number of unfinished moves.
 func (m Image) PlannedMoveCount() int { return count(m.plan) }
 
+// planMove applies a PlannedMove record. m.add and m.remove only keep the image's Hash up to date.
 func (m *Image) planMove(r *PlannedMove) error {
 	if m.FeatureLevel() < LevelAvailability {
 		return fmt.Errorf("a planned move needs feature level %d", LevelAvailability)
@@ -47,6 +48,7 @@ func (m *Image) planMove(r *PlannedMove) error {
 	if len(r.Replicas) == 0 {
 		return nil
 	}
+	// Reuse the validation of a partition to reject negative and duplicate replicas.
 	if err := (&Partition{Replicas: r.Replicas, Leader: NoNode}).validate(); err != nil {
 		return err
 	}

@@ -194,6 +194,8 @@ const (
 	kindReplicaDir       kind = 25
 )
 
+// kind returns the oldest kind that can represent the record, so that older releases can read it unless it
+// uses a newer field. Partition.kind does the same.
 func (r *RegisterBroker) kind() kind {
 	if r.DiskFull {
 		return kindRegisterFull

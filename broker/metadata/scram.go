@@ -49,6 +49,8 @@ func (*SCRAMCredential) kind() kind { return kindSCRAMCredential }
 func (r *SCRAMCredential) encode(b []byte) []byte {
 	b = binary.AppendVarint(append(appendString(b, r.User), byte(r.Mechanism)), int64(r.Iterations))
 	for _, field := range [...][]byte{r.Salt, r.StoredKey, r.ServerKey} {
+		// Append frames the bytes with a marker, by which they can be found and erased in any data that
+		// contains the record. secret.Cut reads such a frame.
 		b = secret.Append(b, field)
 	}
 	return b
@@ -93,6 +95,9 @@ func byCredential(a, b *SCRAMCredential) bool {
 	return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism)) < 0
 }
 
+// setCredential applies a SCRAMCredential record. Even a deletion leaves the tree non-nil, on which
+// HadSCRAMCredentials relies. m.add and m.remove only keep the image's Hash up to date. They get redacted
+// records, so that the Hash does not depend on the secrets.
 func (m *Image) setCredential(r *SCRAMCredential) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("a SCRAM credential needs feature level %d", LevelOperations)

@@ -53,6 +53,7 @@ type replica struct {
 	node      NodeID
 }
 
+// on returns the key of the partition's replica on a node, and key is its inverse.
 func (k treeKey) on(node NodeID) replica { return replica{k.high, k.low, k.index, node} }
 func (r replica) key() treeKey           { return treeKey{r.high, r.low, r.index} }
 
@@ -80,6 +81,8 @@ func comparePartition(a, b *Partition) int {
 	return cmp.Or(compareID(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
+// get, count, all, lookup and values read a tree that may be nil, as in the zero Image, and treat it as
+// empty.
 func get[T any](t *btree.BTreeG[T], key T) (v T, ok bool) {
 	if t == nil {
 		return v, false

@@ -5,11 +5,14 @@ import (
 	"slices"
 )
 
-// Rank orders the candidates for notifier; the lowest is best.
+// Rank orders the candidates for notifier, the one node that sends the cluster's notifications. The lowest
+// class is best, and within a class the lowest node id.
 type Rank struct {
-	NoReceivers bool  `json:"noReceivers,omitempty"`
-	Isolated    bool  `json:"isolated,omitempty"` // from the controller, for longer than an election
-	Node        int32 `json:"node"`
+	// NoReceivers means that the node has no webhook or Alertmanager to notify.
+	NoReceivers bool `json:"noReceivers,omitempty"`
+	// Isolated means that the node has had no contact with a controller for longer than an election takes.
+	Isolated bool  `json:"isolated,omitempty"`
+	Node     int32 `json:"node"`
 }
 
 // class ranks a node's fitness to notify, from 0 (best) to 3. Having receivers matters more than
@@ -24,6 +27,7 @@ func (r Rank) class() (class int) {
 	return class
 }
 
+// before reports whether r is a better candidate than o.
 func (r Rank) before(o Rank) bool {
 	return cmp.Or(cmp.Compare(r.class(), o.class()), cmp.Compare(r.Node, o.Node)) < 0
 }
@@ -31,9 +35,10 @@ func (r Rank) before(o Rank) bool {
 // Ballot is what a node tells its peers about the election.
 type Ballot struct {
 	Rank
-	// Eligible is set once the node has run long enough to have its peers' logs.
+	// Eligible is set once the node has run long enough to have received its peers' notification logs.
 	Eligible bool `json:"eligible,omitempty"`
-	Claims   bool `json:"claims,omitempty"` // the node claims to be the notifier
+	// Claims is set if the node is the notifier or is about to become it. Such a node is a claimant.
+	Claims bool `json:"claims,omitempty"`
 	// Follows is the best claimant that the node hears directly. It lets two nodes that
 	// cannot reach each other agree through a third.
 	Follows *Rank `json:"follows,omitempty"`
@@ -43,6 +48,7 @@ type Ballot struct {
 // reported too, so each side of a network partition has a notifier. A notifier keeps the
 // role until it fails or a node of a better class appears.
 type Election struct {
+	// Ballot is this node's ballot from the last round, which the caller sends to the peers.
 	Ballot    Ballot
 	confirmed bool // the claim has stood for a whole round
 }
@@ -61,7 +67,8 @@ func (e *Election) Round(self Rank, eligible bool, peers []Ballot) {
 		// class. Any other node yields to every claimant and to every better eligible node.
 		yield := p.Claims && (!claimed || p.before(self)) ||
 			p.Eligible && (p.class() < self.class() || !claimed && p.before(self))
-		// Also consider a claimant that only the peer can hear.
+		// The peer may follow a claimant whose own ballot has not reached this node. Yield to that claimant
+		// if it is better or, unless this node already claims, if it is of the same class.
 		if f := p.Follows; f != nil && f.Node != self.Node && !slices.ContainsFunc(peers, func(b Ballot) bool { return b.Node == f.Node }) {
 			yield = yield || f.before(self) || !claimed && f.class() == self.class()
 		}

@@ -18,10 +18,12 @@ type Entry struct {
 	health.Alert
 	// Version is a hybrid logical clock: the notifier's wall clock, raised above every
 	// version that it knew.
-	Version   int64 `json:"version"`
-	Delivered bool  `json:"delivered,omitempty"`
+	Version int64 `json:"version"`
+	// Delivered is set once the webhook has accepted the notification.
+	Delivered bool `json:"delivered,omitempty"`
 }
 
+// id returns the notification's id, which is the same on every node.
 func (e *Entry) id() string {
 	return fmt.Sprintf("%016x-%d-%s", hash(e.Key()), e.Version, e.State)
 }
@@ -45,10 +47,12 @@ type notificationLog struct {
 
 func (l *notificationLog) keys() []string { return slices.Sorted(maps.Keys(l.entries)) }
 
-// merge reports whether e is a newer notification than the log had.
+// merge stores e and returns true if e is newer than the log's entry for the same alert, or if the log has
+// none and has room. If the log already has the same notification, merge only copies its Delivered flag.
 func (l *notificationLog) merge(e Entry) bool {
 	key := e.Key()
 	if old := l.entries[key]; old != nil {
+		// Of two entries with the same version the resolved one wins: "resolved" sorts after "firing".
 		order := cmp.Or(cmp.Compare(e.Version, old.Version), cmp.Compare(e.State, old.State))
 		if order == 0 && e.Delivered {
 			old.Delivered = true
@@ -79,10 +83,13 @@ func (l *notificationLog) evictFor(e *Entry) bool {
 	return true
 }
 
+// append records a new notification about a, with a version above all that this node has seen. wall is the
+// current time in milliseconds since 1970.
 func (l *notificationLog) append(a health.Alert, wall int64) {
 	l.merge(Entry{Alert: a, Version: max(l.clock+1, wall)})
 }
 
+// digest returns a hash of the log. Nodes compare digests to find out whether to exchange their logs.
 func (l *notificationLog) digest() (sum uint64) {
 	//pawl:unordered a sum is the same in every order
 	for _, e := range l.entries {

@@ -47,6 +47,7 @@ type row struct {
 	mean, max [health.Columns]int64
 }
 
+// newRow returns a row without measurements.
 func newRow(at int64, node int32) row {
 	r := row{at: at, node: node}
 	for i := range r.mean {
@@ -55,6 +56,8 @@ func newRow(at int64, node int32) row {
 	return r
 }
 
+// encode returns the row as varints: the time, the node, and for each column the mean and the maximum. The
+// maximum is stored as its distance from the mean, which takes fewer bytes.
 func (r *row) encode() []byte {
 	b := binary.AppendVarint(binary.AppendVarint(nil, r.at), int64(r.node))
 	for i, mean := range r.mean {
@@ -63,9 +66,11 @@ func (r *row) encode() []byte {
 	return b
 }
 
-// decodeRow ignores columns that a later release has added.
+// decodeRow is the inverse of encode. It ignores columns that a later release has added, and leaves as
+// Missing those that an earlier release did not write.
 func decodeRow(b []byte) (r row, ok bool) {
 	ok = true
+	// next consumes one varint of b, and clears ok if that is truncated or malformed.
 	next := func() int64 {
 		v, n := binary.Varint(b)
 		b, ok = b[max(n, 0):], ok && n > 0

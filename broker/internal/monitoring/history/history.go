@@ -25,17 +25,23 @@ const (
 
 	stateFile = Dir + "/state"
 
+	// Durations in milliseconds, the unit of all times in this package.
 	minute = 60_000
 	hour   = 60 * minute
 	day    = 24 * hour
 )
 
 // Store is a node's history. It is safe for concurrent use.
+//
+// It consists of five streams, each a sequence of files with its own limits of size and age. Three are the
+// tiers, which hold the same series at different resolutions, and two hold events. A separate file holds
+// the state that the node's health monitor saves for the next process.
 type Store struct {
 	fs            vfs.FS
 	maxStateBytes int64
 
-	mu     sync.Mutex // held for one append or one file read
+	mu sync.Mutex // held for one append or one file read
+	// loaded is set once load has listed the directory.
 	loaded bool
 	tiers  [3]tier // finest first
 	// Partition and group activity has its own stream, so that it cannot displace the
@@ -45,6 +51,8 @@ type Store struct {
 
 // New returns the history in a data directory. It does no I/O.
 func New(fsys vfs.FS, maxBytes int64) *Store {
+	// The size limit is divided into 16 shares: 12 for the streams and 4 for the state file. spanMs is the
+	// time that one file of a stream covers.
 	share := max(maxBytes, MinBytes) / 16
 	newStream := func(name string, shares, spanMs, retentionMs int64) stream {
 		return stream{fs: fsys, name: name, maxBytes: shares * share, spanMs: spanMs, retentionMs: retentionMs}
@@ -61,7 +69,8 @@ func New(fsys vfs.FS, maxBytes int64) *Store {
 	}
 }
 
-// load finds the files of earlier processes, once. The caller holds mu.
+// load finds the files of earlier processes, once. The caller holds mu. If loaded is set afterwards, the
+// store is usable even though load has returned an error.
 func (s *Store) load() error {
 	if s.loaded {
 		return nil
@@ -73,8 +82,12 @@ func (s *Store) load() error {
 	s.loaded = true
 	for _, st := range []*stream{&s.tiers[0].stream, &s.tiers[1].stream, &s.tiers[2].stream, &s.events, &s.activity} {
 		st.load(names)
-		err = cmp.Or(err, st.trim(math.MinInt64, st.maxBytes)) // the limit may have been lowered
+		// The size limit may have been lowered. With this value for the current time, nothing expires by
+		// age.
+		err = cmp.Or(err, st.trim(math.MinInt64, st.maxBytes))
 	}
+	// The previous process did not write the unfinished steps of the two coarser tiers. Rebuild them from
+	// the finest.
 	return cmp.Or(err, s.tiers[1].recover(&s.tiers[0]), s.tiers[2].recover(&s.tiers[0]))
 }
 
@@ -89,6 +102,7 @@ func (s *Store) Append(rows []health.Row, events []health.Event) error {
 	for _, in := range rows {
 		r := newRow(in.At, in.Node)
 		copy(r.mean[:], in.Values)
+		// A single measurement is its own mean and maximum.
 		r.max = r.mean
 		for i := range s.tiers {
 			err = cmp.Or(err, s.tiers[i].add(r))
@@ -105,7 +119,8 @@ func (s *Store) Append(rows []health.Row, events []health.Event) error {
 	return err
 }
 
-// Flush writes the rows that a restart would otherwise lose.
+// Flush writes the unfinished step of the finest tier, which a restart would otherwise lose. The coarser
+// tiers need no flush, because load rebuilds their unfinished steps from the finest.
 func (s *Store) Flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -58,6 +58,7 @@ func checkRange(from, to int64, limit int) error {
 	return nil
 }
 
+// columnsOf returns the positions in a row of the named series, or of all series if none is named.
 func columnsOf(selected []string) (columns []int, err error) {
 	names := health.SeriesNames()
 	for _, name := range selected {
@@ -73,13 +74,15 @@ func columnsOf(selected []string) (columns []int, err error) {
 	return columns, nil
 }
 
-// Series returns the series that have data, by column and node.
+// Series returns the selected series that have data, sorted by column and node. It reads the stored rows of
+// one tier (one resolution), and merges them into steps long enough to stay within q.MaxPoints.
 func (s *Store) Series(q Query) ([]Series, error) {
 	columns, err := columnsOf(q.Names)
 	if err = cmp.Or(err, checkRange(q.From, q.To, q.MaxPoints)); err != nil {
 		return nil, err
 	}
 	limit := min(cmp.Or(q.MaxPoints, defaultLimit), maxPoints)
+	// Divide the range by the limit, rounding up, to get the shortest step that the result may have.
 	step := min((q.To-q.From-1)/int64(limit)+1, 365*day)
 
 	s.mu.Lock()
@@ -88,11 +91,14 @@ func (s *Store) Series(q Query) ([]Series, error) {
 		return nil, err
 	}
 	t := s.tierFor(q.From, step)
+	// The data is in the tier's files, except for the current step, whose rows (open) are still in memory.
 	segments, open := t.overlapping(q.From, q.To), t.openRows()
 	s.mu.Unlock()
 
+	// Round the step up to a multiple of the tier's, so that every stored row falls into exactly one step.
 	step = floor(step+t.stepMs-1, t.stepMs)
 	steps := map[int32]map[int64][]aggregate{} // by node, time and selected column
+	// add merges a row into its step, unless the row lies outside the queried range.
 	add := func(r row) {
 		if r.at+t.stepMs <= q.From || r.at >= q.To {
 			return
@@ -141,6 +147,7 @@ func (s *Store) Series(q Query) ([]Series, error) {
 func (s *Store) tierFor(from, stepMs int64) *tier {
 	for i := range len(s.tiers) - 1 {
 		t := &s.tiers[i]
+		// Segments are numbered from 0, so a higher first number means that older ones have been deleted.
 		trimmed := len(t.segments) > 0 && t.segments[0].seq > 0
 		if s.tiers[i+1].stepMs > stepMs && (!trimmed || t.oldest() <= from) {
 			return t
@@ -149,7 +156,8 @@ func (s *Store) tierFor(from, stepMs int64) *tier {
 	return &s.tiers[len(s.tiers)-1]
 }
 
-// oldest returns the time of the first row of a tier that has segments.
+// oldest returns the time of the first row of a tier that has segments. If the first segment is empty or
+// unreadable, it returns the end of that segment's time span.
 func (t *tier) oldest() int64 {
 	if records, _ := t.read(t.segments[0]); len(records) > 0 {
 		r, _ := decodeRow(records[0])
@@ -158,6 +166,8 @@ func (t *tier) oldest() int64 {
 	return t.segments[0].start + t.spanMs
 }
 
+// read returns the records of one segment. Queries take the lock for one file at a time, so that they do
+// not hold up Append. A segment that has been deleted in the meantime has no records.
 func (s *Store) read(st *stream, g segment) [][]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,6 +186,8 @@ func (s *Store) Events(q EventQuery) ([]health.Event, error) {
 		s.mu.Unlock()
 		return nil, err
 	}
+	// Events are in two streams: the frequent ones about partitions and groups (activity), and those about
+	// nodes, the controller and alerts (major). Take the newest of each, and merge them.
 	activity, major := s.activity.overlapping(q.From, q.To), s.events.overlapping(q.From, q.To)
 	s.mu.Unlock()
 	events := append(s.newest(&s.activity, activity, q), s.newest(&s.events, major, q)...)
@@ -183,6 +195,8 @@ func (s *Store) Events(q EventQuery) ([]health.Event, error) {
 	return events[:min(len(events), q.Limit)], nil
 }
 
+// newest returns up to q.Limit matching events from segments of st, the last written first. It skips
+// records that it cannot decode.
 func (s *Store) newest(st *stream, segments []segment, q EventQuery) []health.Event {
 	events := []health.Event{}
 	for _, g := range slices.Backward(segments) {

@@ -22,9 +22,11 @@ type stream struct {
 	retentionMs int64
 
 	segments []segment // in the order written
-	sealed   bool      // the last segment may end in a torn record
+	// sealed means that the last segment may end in a torn record, so the next append must start a new one.
+	sealed bool
 }
 
+// segment describes one file of a stream.
 type segment struct {
 	seq, start, bytes int64 // sequence number, start of its time span, and file size
 }
@@ -37,6 +39,7 @@ func (s *stream) path(g segment) string {
 func (s *stream) load(names []string) {
 	for _, name := range names {
 		var g segment
+		// Parse the name into g, and skip the file unless that is exactly the name that path gives g.
 		if _, err := fmt.Sscanf(name, s.name+"-%d-%d", &g.seq, &g.start); err != nil || path.Base(s.path(g)) != name {
 			continue
 		}
@@ -61,7 +64,11 @@ func (s *stream) overlapping(from, to int64) []segment {
 	return slices.DeleteFunc(slices.Clone(s.segments), func(g segment) bool { return g.start >= to || g.start+s.spanMs <= from })
 }
 
+// append writes a record with the time at. It extends the last segment if that is not sealed, covers the
+// same time span and has room. Otherwise it deletes old segments as needed and starts a new one.
 func (s *stream) append(at int64, payload []byte) error {
+	// limit is the size of a full segment. It is at most an eighth of the stream, so that deleting one
+	// segment loses only a small part of the history.
 	data, limit := appendRecord(nil, payload), min(s.maxBytes/8, maxSegmentBytes)
 	if int64(len(fileHeader)+len(data)) > limit {
 		return fmt.Errorf("a record of %d bytes does not fit in a segment of %s", len(payload), s.name)
@@ -72,12 +79,15 @@ func (s *stream) append(at int64, payload []byte) error {
 		if !s.sealed && last.start == next.start && last.bytes+int64(len(data)) <= limit {
 			err := writeFile(s.fs.Open, s.path(*last), last.bytes, data)
 			last.bytes += int64(len(data))
-			if s.sealed = err != nil; !errors.Is(err, fs.ErrNotExist) { // an operator may delete the history
+			// A failed write seals the segment. Return the outcome, good or bad, unless the file is gone
+			// because an operator has deleted the history: then write the record to a new segment.
+			if s.sealed = err != nil; !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
 		next.seq = last.seq + 1
 	}
+	// Leave room for the new segment to grow to its full size.
 	if err := s.trim(at, s.maxBytes-limit); err != nil {
 		return err
 	}
@@ -93,7 +103,8 @@ func (s *stream) append(at int64, payload []byte) error {
 // maxExpiredAtOnce keeps a clock that briefly jumps ahead from deleting the whole history.
 const maxExpiredAtOnce = 2
 
-// trim deletes the oldest segments while they are expired or the stream exceeds maxBytes.
+// trim deletes the oldest segments until the stream fits in maxBytes. It also deletes expired segments, but
+// only until the call has deleted maxExpiredAtOnce in all.
 func (s *stream) trim(now, maxBytes int64) error {
 	var total int64
 	for _, g := range s.segments {
@@ -140,7 +151,8 @@ func writeFile(open func(string) (vfs.File, error), name string, position int64,
 	return errors.Join(err, f.Close())
 }
 
-// createFile recreates a deleted directory, and leaves no file behind after an error.
+// createFile writes a new file, and first creates the history's directory if that is missing. It leaves no
+// file behind after an error.
 func createFile(fsys vfs.FS, name string, data []byte) error {
 	if err := fsys.Mkdir(Dir); err != nil {
 		return err

@@ -12,13 +12,16 @@ import (
 // aggregate accumulates the values of one series in one step.
 type aggregate struct{ sum, count, max int64 }
 
+// add includes one row's mean and maximum. A negative mean is health.Missing and is skipped. The sum
+// saturates instead of overflowing.
 func (a *aggregate) add(mean, peak int64) {
 	if mean >= 0 {
 		a.sum, a.count, a.max = a.sum+min(mean, math.MaxInt64-a.sum), a.count+1, max(a.max, peak)
 	}
 }
 
-// tier stores all series at one resolution.
+// tier stores all series at one resolution. It divides time into steps of stepMs, and appends one row per
+// node and step to its stream of files.
 type tier struct {
 	stream
 	stepMs int64
@@ -28,6 +31,8 @@ type tier struct {
 	openAt int64
 }
 
+// add accumulates r in the open step. If r belongs to another step, add first writes the open one. An error
+// is from that write, and r is accumulated regardless.
 func (t *tier) add(r row) (err error) {
 	if at := floor(r.at, t.stepMs); at != t.openAt || t.open == nil {
 		err = t.flush()
@@ -42,6 +47,7 @@ func (t *tier) add(r row) (err error) {
 	return err
 }
 
+// flush writes the rows of the open step and empties it, even after an error.
 func (t *tier) flush() (err error) {
 	for _, r := range t.openRows() {
 		err = cmp.Or(err, t.append(r.at, r.encode()))
@@ -50,6 +56,7 @@ func (t *tier) flush() (err error) {
 	return err
 }
 
+// openRows returns what the open step has accumulated so far, as one row per node.
 func (t *tier) openRows() (rows []row) {
 	for _, node := range slices.Sorted(maps.Keys(t.open)) {
 		r := newRow(t.openAt, node)
@@ -66,6 +73,7 @@ func (t *tier) openRows() (rows []row) {
 // recover rebuilds the step that the previous process had not yet written, from the rows of the finest
 // tier.
 func (t *tier) recover(finest *tier) (err error) {
+	// from is the end of the last step that this tier has written, or 0 if there is none.
 	var from int64
 	for _, g := range slices.Backward(t.segments) {
 		if records, _ := t.read(g); len(records) > 0 {

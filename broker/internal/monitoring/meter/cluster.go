@@ -8,14 +8,16 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Lease counts the expirations of a node's lease.
+// Lease counts the expirations of a node's lease, the period for which the controller has promised not to
+// fence it. No event marks an expiry, so it is counted when the lease is next set.
 type Lease struct {
 	until   clock.Instant // 0 while there is no lease
 	expired int64
 }
 
-// Set records a renewal, or a revocation if until has passed.
+// Set records the lease's new end: a renewal, or a revocation if until has passed.
 func (m *Lease) Set(until, now clock.Instant) {
+	// The previous lease counts as expired if it ran out before this call, or if this call revokes it.
 	if m.until > 0 && min(m.until, until) <= now {
 		m.expired++
 	}
@@ -35,8 +37,10 @@ func (m *Lease) Expirations(now clock.Instant) int64 {
 // Quorum measures the metadata log. It samples the commit latency by timing one entry at a time.
 type Quorum struct {
 	counters telemetry.Quorum
-	last     quorum.Index
-	timed    quorum.Index // the entry being timed, or 0
+	// last is the index of the last entry that has been saved.
+	last  quorum.Index
+	timed quorum.Index // the entry being timed, or 0
+	// timedAt is when the write of the timed entry began, and savingAt when the latest write began.
 	timedAt  clock.Instant
 	savingAt clock.Instant
 }
@@ -47,8 +51,11 @@ func (m *Quorum) Restored(last quorum.Index) { m.last = last }
 // Saving records that a write of the log begins.
 func (m *Quorum) Saving(now clock.Instant) { m.savingAt = now }
 
-// Saved records the end of the log after that write.
+// Saved records that the write has completed and the log now ends at last. It counts the new entries as
+// appended on the Raft leader and as fetched on a follower. The leader starts timing the last of them,
+// unless it is still timing an earlier entry.
 func (m *Quorum) Saved(leading bool, last quorum.Index) {
+	// added is 0 if a truncation has made the log shorter.
 	added := int64(max(last, m.last) - m.last)
 	if m.last = last; !leading {
 		m.counters.Fetched += added
@@ -58,7 +65,7 @@ func (m *Quorum) Saved(leading bool, last quorum.Index) {
 	}
 }
 
-// Applied records how far the log has committed.
+// Applied records how far the log has committed. If that includes the timed entry, it records its latency.
 func (m *Quorum) Applied(index quorum.Index, now clock.Instant) {
 	if m.timed != 0 && index >= m.timed {
 		m.counters.Commits.Observe(now.Sub(m.timedAt))

@@ -15,11 +15,13 @@ import (
 // appends that share one sync, and its results arrive back to back.
 const groupGap = 100 * time.Microsecond
 
-// Disk measures disk jobs.
+// Disk measures disk jobs: appends to partition logs (job.Append) and writes of the metadata log
+// (job.SaveQuorum). It queues the submission time of each job, and matches results to them by order.
 type Disk struct {
 	counters telemetry.Disk
-	saves    startTimes
-	dirs     []dirTimes // by job.Dir
+	// saves has the submission times of the outstanding writes of the metadata log.
+	saves startTimes
+	dirs  []dirTimes // by job.Dir
 }
 
 // dirTimes has the outstanding appends and the counters of one directory.
@@ -30,6 +32,7 @@ type dirTimes struct {
 	appendBytes int64
 }
 
+// dir returns the state of a data directory, and creates it on first use.
 func (m *Disk) dir(index job.Dir) *dirTimes {
 	for int(index) >= len(m.dirs) {
 		m.dirs = append(m.dirs, dirTimes{})
@@ -39,6 +42,7 @@ func (m *Disk) dir(index job.Dir) *dirTimes {
 
 // Submitted starts the timer of a job.
 func (m *Disk) Submitted(j job.Job, now clock.Instant) {
+	// Unwrap separates a job from the data directory that it is addressed to.
 	switch dir, j := job.Unwrap(j); j.(type) {
 	case job.Append:
 		m.dir(dir).appends.push(now)
@@ -49,6 +53,7 @@ func (m *Disk) Submitted(j job.Job, now clock.Instant) {
 
 // Done records the result of a job. The writes of a directory complete in the order of their submission.
 func (m *Disk) Done(res *job.Result, now clock.Instant) {
+	// An early result only says that an append is readable. Its final result follows after the sync.
 	if res.Early {
 		return
 	}
@@ -67,14 +72,16 @@ func (m *Disk) Done(res *job.Result, now clock.Instant) {
 	}
 }
 
+// appended records a successful append that was submitted at start.
 func (m *Disk) appended(d *dirTimes, j *job.Append, start, now clock.Instant) {
 	m.counters.Appends.Observe(now.Sub(start))
 	for _, b := range j.Batches {
 		m.counters.AppendBytes += int64(len(b))
 		d.appendBytes += int64(len(b))
 	}
-	// Count each commit group once, at its first result. Its duration excludes the wait for the previous
-	// group.
+	// Count each commit group once, at its first result. This result begins a new group if its append was
+	// submitted after the previous one completed, or if it arrives more than groupGap after that one. The
+	// group's duration excludes the wait for the previous group.
 	if start >= d.lastAppend || now.Sub(d.lastAppend) > groupGap {
 		service := now.Sub(max(start, d.lastAppend))
 		m.counters.Commits.Observe(service)
@@ -113,6 +120,7 @@ type startTimes struct {
 }
 
 func (q *startTimes) push(t clock.Instant) {
+	// Once more than half of the slice has been popped, move the remainder to the front.
 	if q.head > len(q.times)/2 {
 		q.times, q.head = q.times[:copy(q.times, q.times[q.head:])], 0
 	}

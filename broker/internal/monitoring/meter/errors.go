@@ -11,8 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// countErrors counts every error code in a response, as Kafka does. The two frequent
-// responses avoid reflection.
+// countErrors counts every error code in a response, as Kafka does: the top-level one and those of nested
+// entries such as partitions. It finds them by reflection, except in the frequent Produce and Fetch
+// responses.
 func (a *apiMeter) countErrors(body wire.Body) {
 	switch body := body.(type) {
 	case nil:
@@ -31,6 +32,7 @@ func (a *apiMeter) countErrors(body wire.Body) {
 		}
 	default:
 		if v := reflect.Indirect(reflect.ValueOf(body)); v.Kind() == reflect.Struct {
+			// a.layout caches where the error codes are in this API's response type.
 			if a.layout == nil || a.layout.of != v.Type() {
 				a.layout = layoutOf(v.Type())
 			}
@@ -63,6 +65,7 @@ type errorList struct {
 	element *errorLayout
 }
 
+// layoutOf finds the ErrorCode fields of the struct type t and, recursively, of its slices of structs.
 func layoutOf(t reflect.Type) *errorLayout {
 	l := &errorLayout{of: t, code: -1}
 	for i := range t.NumField() {
@@ -78,6 +81,7 @@ func layoutOf(t reflect.Type) *errorLayout {
 	return l
 }
 
+// visit calls f with every error code in v, which must be of type l.of.
 func (l *errorLayout) visit(v reflect.Value, f func(code int16)) {
 	if l.code >= 0 {
 		f(int16(v.Field(l.code).Int()))

@@ -16,23 +16,30 @@ import (
 // measure the bandwidth.
 const maxProbeBytes = 64 << 10
 
-// Peers measures the links to other nodes without sending anything. A follower fetches
-// again as soon as it has a response, so that interval is a round trip.
+// Peers measures the links to other nodes without sending anything. It times two kinds of existing traffic:
+//   - A follower fetches again as soon as it has a response, so on the leader the time from a Fetch
+//     response to the next Fetch request is a round trip (Received and Replied).
+//   - This node's heartbeats to the controller are timed one at a time (Called and CallDone).
 type Peers struct {
 	peers []*peer // by node id
 }
 
+// peer has the counters of the link to one node, and the measurements in progress.
 type peer struct {
 	telemetry.Peer
 
-	fetch       wire.Caller // its latest Fetch
-	fetching    bool
-	respondedAt clock.Instant // of that Fetch, or clock.Never if it measures nothing
+	fetch wire.Caller // its latest Fetch
+	// fetching is set once the node has sent a Fetch, and so fetch is valid.
+	fetching bool
+	// respondedAt is when that Fetch was answered, which starts a round trip. It is clock.Never if no round
+	// trip is being timed.
+	respondedAt clock.Instant
 
 	heartbeat   uint64        // call id of the heartbeat being timed
 	heartbeatAt clock.Instant // or clock.Never
 }
 
+// peer returns the state of a node, and creates it on first use.
 func (m *Peers) peer(node metadata.NodeID) *peer {
 	i, ok := slices.BinarySearchFunc(m.peers, node, func(p *peer, node metadata.NodeID) int { return cmp.Compare(p.Node, node) })
 	if !ok {
@@ -41,21 +48,24 @@ func (m *Peers) peer(node metadata.NodeID) *peer {
 	return m.peers[i]
 }
 
-// Received observes a request.
+// Received observes a request. A Fetch from another node ends the round trip that Replied has started.
 func (m *Peers) Received(from wire.Caller, r *wire.Request, now clock.Instant) {
 	fetch, ok := r.Body.(*kmsg.FetchRequest)
 	if !ok || r.Peer == wire.NoPeer {
 		return
 	}
 	p := m.peer(r.Peer)
-	// A fetch that opens a new session follows a pause or an error, so it measures no round trip.
+	// Only an incremental fetch on the same connection follows the response at once. A fetch on a new
+	// connection or without an established session follows a pause or an error.
 	if p.respondedAt != clock.Never && from.Conn == p.fetch.Conn && fetch.SessionEpoch > 0 {
 		p.RoundTrips.Observe(now.Sub(p.respondedAt))
 	}
 	p.fetch, p.fetching, p.respondedAt = from, true, clock.Never
 }
 
-// Replied observes a response.
+// Replied observes a response. For a Fetch response to another node it counts the bytes sent. It starts
+// timing a round trip if the response answers that node's latest Fetch, is small, and gives the follower no
+// reason to delay its next one.
 func (m *Peers) Replied(to wire.Caller, body wire.Body, now clock.Instant) {
 	resp, ok := body.(*wire.FetchResponse)
 	if !ok {
@@ -80,6 +90,7 @@ func summarize(resp *wire.FetchResponse) (bytes int64, delaysNext bool) {
 		for j := range resp.Topics[i].Partitions {
 			p := &resp.Topics[i].Partitions[j]
 			bytes += p.Records.Len
+			// More holds the rarely used fields, such as a diverging epoch or a new leader.
 			delaysNext = delaysNext || p.ErrorCode != wire.CodeNone || p.More != nil
 		}
 	}
@@ -94,7 +105,7 @@ func (m *Peers) PartitionsChanged() {
 	}
 }
 
-// Called observes a call to another node.
+// Called observes a request to another node. It starts timing a heartbeat, unless one is being timed.
 func (m *Peers) Called(to metadata.NodeID, id uint64, req kmsg.Request, now clock.Instant) {
 	if req.Key() != kmsg.BrokerHeartbeat.Int16() {
 		return

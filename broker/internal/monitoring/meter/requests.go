@@ -19,11 +19,14 @@ type Requests struct {
 	conns map[uint64]*connection
 }
 
+// apiMeter has the counters of one API, either for clients or for other nodes.
 type apiMeter struct {
 	telemetry.Request
-	order  int // twice the API key, plus 1 for requests from other nodes
+	order int // twice the API key, plus 1 for requests from other nodes
+	// oneWay means that the API has no response, and so no latency.
 	oneWay bool
-	layout *errorLayout // of the last response
+	// layout caches where the error codes are in the response type; see countErrors.
+	layout *errorLayout
 }
 
 type connection struct {
@@ -55,6 +58,7 @@ func (m *Requests) Received(from wire.Caller, r *wire.Request, now clock.Instant
 	c.pending = append(c.pending, pendingRequest{from.Seq, now, a})
 }
 
+// api returns the meter for a request, and creates it on first use.
 func (m *Requests) api(req kmsg.Request, fromPeer bool) *apiMeter {
 	order := 2 * int(req.Key())
 	if fromPeer {

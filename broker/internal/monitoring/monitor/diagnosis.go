@@ -11,21 +11,25 @@ import (
 // instant).
 type diagnosis struct {
 	*view
-	limit    int // of listed problems per kind
-	byKind   map[health.Kind]*findings
-	omitted  int                // problems that are not listed because of a limit
-	onNode   map[nodeFault]bool // which kinds of problem each node has
+	limit   int // of listed problems per kind
+	byKind  map[health.Kind]*findings
+	omitted int                // problems that are not listed because of a limit
+	onNode  map[nodeFault]bool // which kinds of problem each node has
+	// corrupt and diverged are the replicas that their nodes report as corrupt, or as having committed
+	// records that the leader lacks.
 	corrupt  map[replicaID]bool
 	diverged map[replicaID]bool
-	dirs     map[metadata.NodeID]dirList // of the nodes that have several
+	// dirs has the data directories of the nodes that have several.
+	dirs map[metadata.NodeID]dirList
 }
 
 // findings is the problems of one kind.
 type findings struct {
 	listed  []health.Problem
 	omitted int
-	// cause is the node fault that causes the first problem. unexplained is set if any problem has no
-	// such cause. The two decide whether the alert of this kind is inhibited.
+	// cause is the node fault that causes the first problem. unexplained is set if any problem has no such
+	// cause. Both are set only for problems of partitions. If all are explained, the alert about cause
+	// inhibits (suppresses) the alert of this kind.
 	cause       nodeFault
 	unexplained bool
 }
@@ -42,6 +46,8 @@ type replicaID struct {
 	index int32
 }
 
+// diagnose finds the problems of the metadata quorum, of each node and of the partitions. Nodes come before
+// partitions, because a partition's problem is attributed to the faults found on its nodes.
 func diagnose(v *view, limit int) *diagnosis {
 	d := &diagnosis{view: v, limit: limit, byKind: map[health.Kind]*findings{}, onNode: map[nodeFault]bool{}, corrupt: map[replicaID]bool{},
 		diverged: map[replicaID]bool{}, dirs: map[metadata.NodeID]dirList{}}
@@ -50,6 +56,7 @@ func diagnose(v *view, limit int) *diagnosis {
 	}
 	d.add(quorumProblems(v)...)
 	for b := range v.Image.Brokers() {
+		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.
 		if dirs := v.logDirs(b); dirs != nil {
 			d.dirs[b.Node] = dirs
 			d.add(dirs.problems(b.Node)...)
@@ -59,6 +66,7 @@ func diagnose(v *view, limit int) *diagnosis {
 		if b.Fenced {
 			d.add(fencedNode(v, b.Node))
 		}
+		// The node's own health report has the problems that only it can see.
 		if r := v.report(b.Node); r != nil {
 			d.add(r.Problems...)
 			d.omitted += r.Omitted
@@ -68,6 +76,7 @@ func diagnose(v *view, limit int) *diagnosis {
 	return d
 }
 
+// add lists problems with the severity of their rule, and indexes them by node and replica.
 func (d *diagnosis) add(problems ...health.Problem) {
 	for _, p := range problems {
 		if d.byKind[p.Kind] == nil { // from a newer release
@@ -88,6 +97,8 @@ func (d *diagnosis) add(problems ...health.Problem) {
 	}
 }
 
+// lists returns the listed problems in rule order, divided into those that make the cluster unhealthy and
+// the notices, which do not.
 func (d *diagnosis) lists() (problems, notices []health.Problem) {
 	problems, notices = []health.Problem{}, []health.Problem{}
 	for _, r := range d.rules {
@@ -103,11 +114,16 @@ func (d *diagnosis) lists() (problems, notices []health.Problem) {
 // alerts turns the problems into alerts: one for each kind and consumer group, or else for each kind and
 // node. An alert has the text of its first problem, and counts the others.
 func (d *diagnosis) alerts() (alerts []health.Alert) {
+	// index maps an alert's key to its position in alerts.
 	index := map[string]int{}
 	for _, r := range d.rules {
 		f := d.byKind[r.Kind]
 		for _, p := range f.listed {
-			a := health.Alert{Problem: p, Count: f.omitted} // only cluster-wide kinds omit any
+			// The count includes the unlisted problems. Only kinds with a single, cluster-wide alert have
+			// any.
+			a := health.Alert{Problem: p, Count: f.omitted}
+			// Reduce the resource, and with it the key, to the group or else the node. With neither it is
+			// the cluster. The topic and partition move into the text.
 			if a.Resource = (health.Resource{Node: p.Node}); p.Group != "" {
 				a.Resource = health.Resource{Group: p.Group}
 			}

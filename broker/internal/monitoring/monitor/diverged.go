@@ -11,6 +11,7 @@ import (
 func divergedReplicas(v *view) (problems []health.Problem) {
 	for i := range v.Partitions {
 		r := &v.Partitions[i]
+		// Diverged describes the records that the leader lacks.
 		if r.Diverged == "" {
 			continue
 		}

@@ -10,6 +10,8 @@ import (
 // inhibitor returns the key of another alert that explains a or makes its condition unknown, or "" if
 // there is none. An inhibited alert neither fires nor resolves. It implements alert.Input.Inhibitor.
 func (d *diagnosis) inhibitor(a *health.Alert) string {
+	// noController is the key of the no-controller alert, or "" if there is a controller or the rule is
+	// disabled.
 	noController := d.clusterAlert(health.NoController)
 	switch a.Kind {
 	case health.NoController:
@@ -17,6 +19,8 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 	case health.NodeFenced:
 		return noController // the metadata is stale
 	case health.NoLeader, health.UnderMinISR, health.UnderReplicated:
+		// If a fault of a node explains every problem of this kind, the alert about the first such fault
+		// (f.cause) suffices. Without a controller the state of the partitions is stale.
 		if f := d.byKind[a.Kind]; noController == "" && !f.unexplained {
 			return d.nodeAlert(f.cause)
 		}
@@ -28,10 +32,14 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 	node := metadata.NodeID(*a.Node)
 	switch {
 	case a.Kind == health.VoterSilent || !d.reachable(node) && (d.reportsEnabled() || d.fenced(node)):
+		// The node is absent, which node-fenced reports, and its other conditions are unknown. At a feature
+		// level without health reports every peer looks unreachable, so there only a fenced one counts as
+		// absent.
 		return cmp.Or(noController, d.nodeAlert(nodeFault{health.NodeFenced, node}))
 	case a.Kind == health.DiskLow || a.Kind == health.DiskFilling || a.Kind == health.CompactionFailing:
-		// An alert describes its first problem, and the problems of full directories are sorted last. So
-		// if this directory is not full, disk-full does not explain the alert.
+		// A full disk explains these alerts, but only for the directory that is full. a.LogDir is that of
+		// the alert's first problem, and the problems of full directories are sorted last (fullDirsLast).
+		// So if any problem concerns a directory that is not full, the first one does.
 		if a.LogDir != "" && !isFull(d.dirs[node].status(), a.LogDir) {
 			return ""
 		}
@@ -50,6 +58,7 @@ func (d *diagnosis) nodeAlert(f nodeFault) string {
 	return d.key(f.kind, nodeResource(f.node), d.onNode[f])
 }
 
+// key returns the key of the alert of a kind about r, or "" if it is not active or its rule is disabled.
 func (d *diagnosis) key(kind health.Kind, r health.Resource, active bool) string {
 	if !active || !d.rule(kind).Enabled {
 		return ""

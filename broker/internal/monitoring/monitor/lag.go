@@ -25,10 +25,12 @@ type groupCommits struct {
 	Offsets    []int64 `json:"offsets"`
 }
 
-// commitsByLeader groups the committed offsets of this coordinator's groups by partition leader.
+// commitsByLeader groups the committed offsets of this coordinator's groups by partition leader. It drops
+// the offsets beyond maxCommitsPerLeader.
 func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	commits, counts := map[metadata.NodeID][]groupCommits{}, map[metadata.NodeID]int{}
 	for _, g := range s.Groups {
+		// clip shortens the id and makes it valid UTF-8, for the JSON of a health report.
 		name := clip(g.ID)
 		for _, o := range g.Offsets {
 			t, ok := s.Image.Topic(o.Topic)
@@ -40,6 +42,8 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 				continue
 			}
 			list := commits[p.Leader]
+			// A group's offsets are sorted by topic, so only the last entry can be for this group and
+			// topic.
 			if n := len(list); n == 0 || list[n-1].Group != name || list[n-1].Topic != o.Topic {
 				list = append(list, groupCommits{Group: name, Members: g.Members, Topic: o.Topic})
 			}
@@ -52,8 +56,9 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	return commits
 }
 
-// measureLag returns the total lag in the partitions that the node leads, and a problem for
-// the worst partition of each group and topic above the threshold.
+// measureLag returns the total lag in the partitions that the node leads. For each group and topic it also
+// returns a problem about the partition with the most lag, if that is above the threshold. s.Partitions
+// must be filled in; it is sorted by topic and index.
 func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (total int64, problems []health.Problem) {
 	for _, c := range commits {
 		var worst *telemetry.Partition
@@ -66,6 +71,7 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (t
 				continue
 			}
 			p := &s.Partitions[at]
+			// Records below the log start offset are deleted, and do not count as lag.
 			lag := max(p.HighWatermark-max(c.Offsets[i], p.LogStart), 0)
 			if total += lag; lag > most {
 				worst, most = p, lag

@@ -9,17 +9,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// incidentMemory is how long an incident that is over remains a notice.
+// incidentMemory is how long a one-time event, such as an unclean election, is still reported.
 const incidentMemory = 10 * time.Minute
 
 // incident remembers when a counter last rose.
 type incident struct {
 	count int64
-	until time.Duration // uptime
+	// until is the uptime until which the last rise of count is reported.
+	until time.Duration
 }
 
-// recent takes the counter's current value, and reports whether it has risen within the last memory of
-// uptime.
+// recent records the counter's current value, and reports whether the counter has risen recently: at most
+// the duration memory before the given uptime.
 func (i *incident) recent(count int64, uptime, memory time.Duration) bool {
 	if count > i.count {
 		i.until = uptime + memory
@@ -31,9 +32,12 @@ func (i *incident) recent(count int64, uptime, memory time.Duration) bool {
 // localChecks finds the problems that only the node itself can see.
 type localChecks struct {
 	corruption, unclean, compactionFailure incident
-	compactions                            int64
+	// compactions is the number of successful compaction passes as of the last run.
+	compactions int64
 }
 
+// run returns the node's local problems. v is the node's current state, and host has what only the process
+// around the deterministic core knows, such as its certificates.
 func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	problems := append(corruptReplicas(v), divergedReplicas(v)...)
 	add := func(kind health.Kind, text, cause, next string) {
@@ -53,6 +57,7 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 		add(health.LongTransaction, fmt.Sprintf("a transaction has blocked read_committed consumers for %v", age.Round(time.Second)),
 			"neither its producer nor its coordinator has ended it", "run pawl txn find-hanging")
 	}
+	// A successful compaction pass ends the report of an earlier failure.
 	if v.Cleaner.Compactions > c.compactions {
 		c.compactions, c.compactionFailure.until = v.Cleaner.Compactions, 0
 	}
@@ -77,8 +82,11 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	return problems
 }
 
+// lowDisks reports the data directories whose free space is below the percentage in the disk-low rule. A
+// directory of unknown size has TotalBytes 0, and passes.
 func lowDisks(v *view) (problems []health.Problem) {
 	dirs, percent := v.Dirs, v.rule(health.DiskLow).Threshold
+	// A single directory is described without its path, as "the disk".
 	if len(dirs) <= 1 {
 		dirs = []telemetry.Dir{{TotalBytes: v.Disk.TotalBytes, FreeBytes: v.Disk.FreeBytes, SizeBytes: v.Replicas.SizeBytes}}
 	}
@@ -103,6 +111,8 @@ func lowDisks(v *view) (problems []health.Problem) {
 	return problems
 }
 
+// corruptReplicas reports the corrupt local replicas. The advice is to wait for the automatic repair from
+// another replica, unless there is no such replica or none is known to be complete.
 func corruptReplicas(v *view) (problems []health.Problem) {
 	for i := range v.Partitions {
 		r := &v.Partitions[i]
@@ -124,6 +134,8 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 		} else if sole {
 			p.NextStep = "there is no other replica: delete the corrupt records with pawl topic trim"
 		} else if ok && r.Offline && r.Leader && len(state.ISR)+len(state.ELR) == 1 && v.Image.FeatureLevel() >= metadata.LevelRecovery {
+			// This offline leader is the only in-sync or eligible leader replica, so no other can be
+			// elected cleanly.
 			p.NextStep = fmt.Sprintf("no other replica is known to be complete: to serve the records of one that is intact, "+
 				"run pawl cluster elect %s %d --unclean --replica NODE; otherwise %s", r.Topic, r.Index, p.NextStep)
 		}

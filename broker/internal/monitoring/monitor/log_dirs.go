@@ -12,12 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// dirGone is the fault of a replica whose directory was replaced or removed from log.dirs. It has no
-// alert rule and inhibits no alert, because removing a failed directory is how an operator resolves
-// log-dir-offline.
+// dirGone is the cause given for a replica that is out of sync because its directory was replaced or
+// removed from log.dirs. It has no alert rule and suppresses no alert, because removing a failed directory
+// is how an operator resolves log-dir-offline.
 const dirGone health.Kind = "log-dir-gone"
 
-// logDir is what the image and a node's report say about one of its data directories.
+// logDir is what the metadata image and a node's health report say about one of its data directories.
 type logDir struct {
 	health.LogDir
 	id metadata.DirID // zero unless the image has the directory
@@ -33,7 +33,7 @@ func (d *logDir) name() string { return cmp.Or(d.Path, d.ID) }
 // dirList is the directories of a node. The first holds the metadata log.
 type dirList []logDir
 
-// reportDirs returns the value of report.Dirs.
+// reportDirs converts this node's directories for its health report. It returns nil if there is only one.
 func reportDirs(dirs []telemetry.Dir) (reported []health.LogDir) {
 	if len(dirs) <= 1 {
 		return nil
@@ -69,7 +69,9 @@ func (v *view) lastDirs(node metadata.NodeID) (dirs []health.LogDir, recent bool
 // is offline or full if either source says so.
 func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 	if recorded := v.Image.LogDirs(b.Node); recorded != nil {
-		current := b.Node != v.Node && !b.Fenced && v.connected() // whether the image's Full flags are up to date
+		// The image's Full flags are used only if they are up to date, which needs a controller and an
+		// unfenced node. This node knows its own state better than the image does.
+		current := b.Node != v.Node && !b.Fenced && v.connected()
 		for _, d := range recorded.Dirs {
 			dirs = append(dirs, logDir{id: d.ID, LogDir: health.LogDir{ID: d.ID.String(), Offline: d.Offline, Full: d.Full && current}})
 		}
@@ -79,13 +81,16 @@ func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 		i := slices.IndexFunc(dirs, func(d logDir) bool { return r.ID != "" && d.ID == r.ID })
 		switch {
 		case i >= 0 && recent:
+			// Both sources are usable. The report has the details.
 			r.Offline, r.Full = r.Offline || dirs[i].Offline, r.Full || dirs[i].Full
 			dirs[i].LogDir = r
 		case i >= 0:
+			// Of an old report, only the path and the reason for a failure are still valid.
 			if dirs[i].Path = r.Path; dirs[i].Offline {
 				dirs[i].Failure = r.Failure
 			}
 		case recent:
+			// The image lacks this directory, or its id is unreadable.
 			dirs = append(dirs, logDir{LogDir: r})
 		}
 	}
@@ -98,6 +103,8 @@ func (v *view) logDirs(b *metadata.Broker) (dirs dirList) {
 
 // count fills in the replica counts of the offline and full directories.
 func (l dirList) count(m metadata.Image, node metadata.NodeID) {
+	// An offline directory does not also count as full, and its replicas are counted from the image below.
+	// faulty is set if any directory is offline or full.
 	faulty := false
 	for i := range l {
 		if faulty = faulty || l[i].Offline || l[i].Full; l[i].Offline {
@@ -112,6 +119,7 @@ func (l dirList) count(m metadata.Image, node metadata.NodeID) {
 		case d == nil:
 		case d.Offline:
 			d.Replicas++
+			// acks=all fails if the ISR is too small, or if it still includes this offline replica.
 			if len(p.ISR) < m.EffectiveMinISR(p) || slices.Contains(p.ISR, node) {
 				d.unavailable++
 			}
@@ -124,13 +132,15 @@ func (l dirList) count(m metadata.Image, node metadata.NodeID) {
 	}
 }
 
-// holding returns the directory of a node's replica, or nil if that is gone or l is empty. A
-// directory whose id is unreadable is taken for the missing one, as the node does.
+// holding returns the directory of a node's replica, or nil if that is gone or l is empty. If no directory
+// has the assigned id but an offline one has an unreadable id, holding assumes that it is the assigned one,
+// as the node itself does.
 func (l dirList) holding(m metadata.Image, node metadata.NodeID, p *metadata.Partition) *logDir {
 	if len(l) == 0 {
 		return nil
 	}
 	id := m.AssignedDir(node, p.Topic, p.Index)
+	// A replica without an assignment is in the first directory.
 	if id == (metadata.DirID{}) {
 		return &l[0]
 	}
@@ -145,6 +155,7 @@ func (l dirList) holding(m metadata.Image, node metadata.NodeID, p *metadata.Par
 	return unreadable
 }
 
+// status returns the directories as health.Status lists them.
 func (l dirList) status() (dirs []health.LogDir) {
 	for i := range l {
 		dirs = append(dirs, l[i].LogDir)
@@ -171,7 +182,8 @@ func (d *logDir) offlineProblem(node metadata.NodeID) health.Problem {
 		NextStep: fmt.Sprintf("repair or replace the disk and restart node %d, or remove the directory from log.dirs and restart it; "+
 			"lost replicas are then copied from their leaders", node),
 	}
-	if d.leaderless > 0 { // this alert inhibits no-leader
+	// This alert suppresses the no-leader alert, so it must mention those partitions itself.
+	if d.leaderless > 0 {
 		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)", d.name(), node, d.Replicas, d.leaderless)
 		p.NextStep += "; keep the disk, since the partitions without a leader may have no other complete replica"
 	}

@@ -43,12 +43,14 @@ func (c *Config) timeout() time.Duration { return max(3*c.Interval, minPeerTimeo
 
 // Input is the state of the node.
 type Input struct {
-	Now    clock.Instant
+	Now clock.Instant
+	// Sample measures the node. Its argument selects the expensive parts to include.
 	Sample func(telemetry.Detail) telemetry.Sample
 	Quorum quorum.Status
 	// QuorumID is 0 until the node belongs to a quorum.
 	QuorumID quorum.ID
-	Loss     *quorum.Loss // or nil
+	// Loss is set if voters have returned with empty data directories, and is otherwise nil.
+	Loss *quorum.Loss
 }
 
 // Message is a message to another node. It may be lost.
@@ -57,7 +59,11 @@ type Message struct {
 	Req *wire.HealthReport
 }
 
-// Monitor is the monitor of one node.
+// Monitor is the monitor of one node. In its methods, now is the monotonic time and wall is the time in
+// milliseconds since 1970.
+//
+// All nodes evaluate the alerts, but only one elected node, the notifier, sends notifications. It records
+// them in the notification log, which the nodes replicate through their reports.
 type Monitor struct {
 	cfg                Config
 	lastTick, nextTick clock.Instant
@@ -66,6 +72,7 @@ type Monitor struct {
 	// disconnectedAt is the first tick without contact to a controller, or clock.Never.
 	disconnectedAt clock.Instant
 
+	// host is the latest report from the host, the process around the deterministic core.
 	host        health.HostReport
 	own         report // of the last tick
 	peers       peerSet
@@ -77,6 +84,7 @@ type Monitor struct {
 	alerts      *alert.Manager
 	election    alert.Election
 
+	// The state is saved at saveAt, or sooner if the hash of the notification log differs from savedDigest.
 	saveAt      clock.Instant
 	savedDigest uint64
 }
@@ -91,10 +99,12 @@ type savedState struct {
 // New returns the monitor of a node that has recovered its storage. clean says whether the
 // previous process shut down cleanly.
 func New(cfg Config, clean bool, now clock.Instant, wall int64) *Monitor {
+	// Restore the previous process's state, but drop its notification log if that is unreadable or old.
 	var saved savedState
 	if json.Unmarshal(cfg.State, &saved) != nil || wall-saved.At > alert.RetryMs {
 		saved.Log = nil // the peers may have forgotten that its alerts were resolved
 	}
+	// The Monitor keeps cfg, and need not keep these bytes in memory.
 	cfg.State = nil
 	return &Monitor{
 		cfg: cfg, lastTick: now, nextTick: now.Add(cfg.Interval / 5), awakeSince: now, disconnectedAt: clock.Never, saveAt: now,
@@ -108,8 +118,8 @@ func New(cfg Config, clean bool, now clock.Instant, wall int64) *Monitor {
 // NextTick is when Tick is due.
 func (m *Monitor) NextTick() clock.Instant { return m.nextTick }
 
-// Applied takes the changes that led to image, and the active controller. A change of the
-// nodes or the settings brings the next tick forward.
+// Applied records the events of the metadata changes that led to image. A change of the active controller,
+// of a node's registration or of a broker setting brings the next tick forward.
 func (m *Monitor) Applied(image metadata.Image, deltas []metadata.Delta, controller metadata.NodeID, wall int64) {
 	if controller != m.timeline.controller ||
 		slices.ContainsFunc(deltas, func(d metadata.Delta) bool { return len(d.Brokers)+len(d.BrokerConfigs) > 0 }) {
@@ -121,7 +131,8 @@ func (m *Monitor) Applied(image metadata.Image, deltas []metadata.Delta, control
 // hurry brings the next tick forward, to a fifth of the interval after the last.
 func (m *Monitor) hurry() { m.nextTick = min(m.nextTick, m.lastTick.Add(m.cfg.Interval/5)) }
 
-// PeerDown takes the hint that a node's process has ended.
+// PeerDown records that a connection to a node was refused or reset, which suggests that its process has
+// ended. The node counts as unreachable until it is heard from again.
 func (m *Monitor) PeerDown(node metadata.NodeID) {
 	if p := m.peers.find(node); p != nil {
 		p.down = true
@@ -130,6 +141,7 @@ func (m *Monitor) PeerDown(node metadata.NodeID) {
 
 // Receive takes a message from a peer or the host. A malformed payload is ignored.
 func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64) {
+	// A message with this node's own id is from the host.
 	if msg.Node == m.cfg.Node {
 		var host health.HostReport
 		if json.Unmarshal(msg.Payload, &host) == nil {
@@ -145,14 +157,17 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 	if r := m.peers.receive(msg, now, wall); r != nil {
 		m.alerts.Merge(r.Log)
 		m.timeline.add(wall, r.Events...)
+		// The peer set keeps r as the peer's latest report, and these parts are no longer needed.
 		r.Log, r.Events = nil, nil
 	}
 }
 
-// Tick samples the node and evaluates the cluster.
+// Tick samples the node and evaluates the cluster. It returns the output for the host, and the messages for
+// the peers.
 func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	elapsed := in.Now.Sub(m.lastTick)
-	// After a long pause another node may be the notifier, so this one must become eligible again.
+	// After a long pause another node may be the notifier, so this one must become eligible again (see
+	// elect). The pause does not count toward the duration of any alert.
 	if elapsed >= m.cfg.timeout() {
 		m.awakeSince, elapsed = in.Now, 0
 	}
@@ -164,12 +179,15 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	} else {
 		m.disconnectedAt = min(m.disconnectedAt, in.Now)
 	}
+	// Consumer lag is measured by each partition's leader, so the offsets committed at this coordinator are
+	// divided by leader. This node's share is used here, and the others are sent with the reports.
 	commits := commitsByLeader(&v.Sample)
 	m.observe(v, in, commits[m.cfg.Node])
 	m.elect(v)
 
 	found := diagnose(v, tickLimit)
 	notifier := m.election.Notifier() == int32(m.cfg.Node)
+	// transitions are the alerts that have fired or resolved since the last tick.
 	transitions := m.alerts.Evaluate(alert.Input{
 		Wall: v.WallMillis, ElapsedMs: elapsed.Milliseconds(), Rules: v.rules, Silences: v.silences,
 		Active: found.alerts(), Inhibitor: found.inhibitor, Notifier: notifier,
@@ -186,12 +204,14 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	return out, m.messages(v, commits)
 }
 
-// observe builds the node's own report. commits are the offsets that groups coordinated by this node
-// have committed in partitions that this node leads.
+// observe builds the node's own report, m.own. commits are the offsets that groups coordinated by this node
+// have committed in partitions that this node leads. The peers' reports add those of other coordinators.
 func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 	for _, p := range m.peers.reporting(in.Now) {
 		commits = append(commits, p.report.Commits...)
 	}
+	// Sampling every replica is expensive. Do it only to measure lag, to name corrupt or diverged replicas,
+	// or when the failure predictor needs its next input.
 	if len(commits) > 0 || v.Replicas.Corrupt+v.Replicas.Diverged > 0 || m.predictions.due(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
@@ -203,6 +223,7 @@ func (m *Monitor) observe(v *view, in Input, commits []groupCommits) {
 		Events: m.rebalances.observe(v.Groups), Abstention: v.abstention, Dirs: reportDirs(v.Dirs),
 	}
 	warnings := m.predictions.observe(v, commits, &m.own)
+	// The node's problems are those of the local checks, the lagging groups and the predicted failures.
 	m.own.setProblems(fullDirsLast(slices.Concat(m.checks.run(v, &m.host), lagging, warnings), m.own.Dirs))
 	if v.controller == v.Node {
 		m.own.SilentVoters = silentVoters(v)
@@ -216,16 +237,20 @@ func (m *Monitor) elect(v *view) {
 	for _, p := range m.peers.reporting(v.now) {
 		ballots = append(ballots, p.report.Ballot)
 	}
+	// A node with peers is eligible once it has been awake long enough to have received their reports, and
+	// with them the notification log. Without reports the nodes cannot agree, so only the controller is
+	// eligible.
 	eligible := len(m.peers.list) == 0 || v.now.Sub(m.awakeSince) >= m.cfg.timeout()
 	if !v.reportsEnabled() {
 		eligible = v.controller == v.Node
 	}
+	// The node is isolated if it has been without a controller for the whole timeout.
 	isolated := v.now.Add(-m.cfg.timeout()) >= m.disconnectedAt
 	m.election.Round(alert.Rank{NoReceivers: !m.cfg.HasReceivers, Isolated: isolated, Node: int32(v.Node)}, eligible, ballots)
 }
 
-// messages returns a report for each peer. One that is down gets only a ping, so that
-// stale reports do not pile up in its link's queue.
+// messages returns a message for each peer. Every message is also a ping, which the peer echoes. An
+// unreachable peer gets no report in it, so that stale reports do not pile up in its link's queue.
 func (m *Monitor) messages(v *view, commits map[metadata.NodeID][]groupCommits) (messages []Message) {
 	if !v.reportsEnabled() {
 		return nil
@@ -238,6 +263,7 @@ func (m *Monitor) messages(v *view, commits map[metadata.NodeID][]groupCommits) 
 		if v.reachable(p.node) {
 			r := m.own
 			r.Commits = commits[p.node]
+			// Send the notification log only to a peer whose log differs.
 			if p.report != nil && p.report.Digest != r.Digest {
 				r.Log = m.alerts.Log()
 			}
@@ -260,6 +286,7 @@ func (m *Monitor) Stop(in Input) *health.Output {
 	return &health.Output{Status: s, Events: m.timeline.take(nil, s.At), State: m.state(s.At)}
 }
 
+// state encodes what the next process needs, for New.
 func (m *Monitor) state(wall int64) []byte {
 	state, _ := json.Marshal(savedState{wall, m.alerts.Log(), m.predictions.state()}) // cannot fail for this type
 	return state

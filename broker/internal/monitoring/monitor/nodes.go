@@ -13,10 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// silentAfter is how long a voter may send no Raft message.
+// silentAfter is how long a voter may go unheard before it is reported as silent.
 const silentAfter = 5 * time.Second
 
-// quorumProblems reports a missing controller and silent voters.
+// quorumProblems reports a missing controller and silent voters. v is what this node knows of the cluster,
+// including the health reports of the other nodes.
 func quorumProblems(v *view) []health.Problem {
 	if v.loss != nil { // voters lost their data; reported even if a new quorum has a controller
 		p := health.Problem{Kind: health.NoController, Text: "no active controller", Cause: v.loss.Cause(), NextStep: v.loss.NextStep(), AffectsClients: true}
@@ -35,6 +36,7 @@ func quorumProblems(v *view) []health.Problem {
 		}
 		return nil
 	}
+	// There is no controller. The default explanation is an election, and the cases below replace it.
 	silent, voters := silentVoters(v), len(v.Quorum.Voters)
 	p := health.Problem{
 		Kind: health.NoController, AffectsClients: true,
@@ -47,6 +49,7 @@ func quorumProblems(v *view) []health.Problem {
 		p.Cause = fmt.Sprintf("node %d has a new data directory, and no controller has admitted it", v.Node)
 		p.NextStep = "start the other voters and ask one of them; a new cluster needs all nodes in --controllers"
 	} else if voters-len(silent) <= voters/2 && len(silent) > 0 {
+		// The reachable voters are not a majority.
 		var nodes []metadata.NodeID
 		for _, s := range silent {
 			nodes = append(nodes, metadata.NodeID(*s.Node))
@@ -55,6 +58,7 @@ func quorumProblems(v *view) []health.Problem {
 		p.NextStep = "start or reconnect them; until then leaders cannot fail over and metadata cannot change; " +
 			"if their data directories are lost, see pawl recover quorum --help"
 	}
+	// A node that is running may refuse to vote, because it may have lost metadata or its log has forked.
 	if a := v.abstaining(); a != nil {
 		p.Text = "no active controller: a running node takes no part in the metadata quorum; the rest of this report may be stale"
 		p.Cause, p.NextStep = a.Cause, a.NextStep
@@ -70,12 +74,16 @@ func silentVoters(v *view) (problems []health.Problem) {
 		observer = "the leader of the metadata quorum"
 	}
 	for _, m := range v.members {
+		// heard is the time of the member's last quorum message, or negative if there was none. A node that
+		// is not the leader also counts health reports, and a refused or reset connection (down).
 		node, heard, down := metadata.NodeID(m.Node), m.Heard, false
 		if p := v.peers.find(node); p != nil && !leading {
 			heard, down = max(heard, p.heardAt), p.down && v.reportsEnabled()
 		}
 		recent := heard >= 0 && v.now.Sub(heard) <= silentAfter && !down
-		// Only an established leader hears Raft messages from every voter.
+		// Report only other voters that were not heard recently. Only an established leader gets Raft
+		// messages from every voter. So a node that is not the leader, or has not yet heard from this
+		// voter, also accepts that the voter is reachable by the standard of health reports.
 		if !m.Voter || node == v.Node || recent || (!leading || heard < 0) && v.reachable(node) {
 			continue
 		}
@@ -137,8 +145,9 @@ func rejectsWhenFull(m metadata.Image, p *metadata.Partition, node metadata.Node
 	return ok && !metadata.IsInternal(t.Name) && slices.Contains(p.ISR, node)
 }
 
-// whyAbsent explains why the controller does not hear from a node.
+// whyAbsent explains why the controller does not hear from a node, and what to do about it.
 func whyAbsent(v *view, node metadata.NodeID) (cause, next string) {
+	// p is the state of the link to the node, and r its recent health report. Either may be nil.
 	p, r := v.peers.find(node), v.report(node)
 	_, registered := v.Image.Broker(node)
 	switch {
@@ -154,6 +163,8 @@ func whyAbsent(v *view, node metadata.NodeID) (cause, next string) {
 	case r != nil && r.Abstention != nil:
 		return r.Abstention.Cause, r.Abstention.NextStep
 	case node == v.Node || p != nil && p.answered && r != nil && !r.Connected:
+		// The node is evidently running: it is this one, or it has answered the last ping and itself
+		// reports no contact with a controller.
 		return fmt.Sprintf("node %d is running, but is still starting or cannot reach the controller", node), "check its log and its network"
 	}
 	return fmt.Sprintf("node %d does not respond", node),
@@ -181,6 +192,7 @@ func address(host string, port int32) string {
 	return host + ":" + strconv.Itoa(int(port))
 }
 
+// list formats node ids as "1,2,3".
 func list(nodes []metadata.NodeID) string {
 	ids := make([]string, len(nodes))
 	for i, n := range nodes {

@@ -9,8 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// diagnosePartitions adds the problems of leaderless and under-replicated partitions, sorted by topic
-// name and index. It visits only the unhealthy partitions, since every node runs it at every tick.
+// diagnosePartitions adds the problems of leaderless and under-replicated partitions, sorted by topic name
+// and index. It visits only the unhealthy partitions, since every node runs it at every tick. d must
+// already have the problems of the nodes, which serve as the causes.
 func diagnosePartitions(d *diagnosis) {
 	unhealthy := map[metadata.TopicID][]*metadata.Partition{}
 	var topics []*metadata.Topic
@@ -49,6 +50,8 @@ func diagnosePartitions(d *diagnosis) {
 // addPartition adds one problem of a partition. Its cause is the first known fault among the replicas
 // that are out of sync, or among all replicas if there is no leader.
 func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata.Partition) {
+	// missing are the replicas to examine. With a leader, they are those outside the ISR, except any that
+	// a reassignment is still adding.
 	missing := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool {
 		return kind != health.NoLeader && (slices.Contains(p.ISR, n) || slices.Contains(p.Adding, n))
 	})
@@ -58,11 +61,14 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 		if own.kind == "" && d.corrupt[replicaID{p.Leader, t.Name, p.Index}] { // a follower cannot copy past the damage
 			own = nodeFault{health.Corruption, p.Leader}
 		}
+		// The alert of this kind is suppressed only if, for every missing replica, another alert already
+		// reports the fault.
 		f.unexplained = f.unexplained || !d.explains(own, kind)
 		if fault.kind == "" {
 			fault = own
 		}
 	}
+	// The first problem supplies the cause for the alert. Problems beyond the limit are only counted.
 	if len(f.listed) == 0 {
 		f.cause = fault
 	} else if len(f.listed) >= d.limit {
@@ -84,14 +90,19 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	d.add(problem)
 }
 
-// explainNoLeader replaces the problem's cause and next step with more specific ones, if the state of
-// the eligible leader replicas explains why there is no leader.
+// explainNoLeader replaces the problem's cause and next step with more specific ones, if the state of the
+// eligible leader replicas (ELR) explains why there is no leader.
+//
+// p.Restarted are the ELR members that have restarted and so may have lost records. The controller compares
+// their logs with those of the other members before it elects one. Below, present are the restarted members
+// that are available, and absent are the ELR members that are fenced or in an offline directory.
 func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p *metadata.Partition, fault nodeFault) {
 	const elect = "accept data loss with pawl cluster elect TOPIC PARTITION --unclean"
 	offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }
 	unavailable := func(n metadata.NodeID) bool { return d.fenced(n) || offline(n) }
 	absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
 	if present := slices.DeleteFunc(slices.Clone(p.Restarted), unavailable); len(present) == 1 && len(absent) > 0 {
+		// The controller waits for a second log to compare.
 		problem.Cause = fmt.Sprintf("node %d has restarted, and its log must be compared with that of another eligible replica (%s)", present[0], list(absent))
 		restore := "start one of those nodes"
 		if slices.ContainsFunc(absent, offline) {
@@ -102,6 +113,8 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 	} else if len(present) > 1 {
 		problem.Cause, problem.NextStep = "the controller is comparing the logs of the restarted replicas", "if this lasts, check their disks"
 	} else if eligible := slices.Concat(p.ISR, p.ELR); len(eligible) > 0 {
+		// Complete replicas are known, but none can be elected. Name the offline directory if one holds
+		// such a replica.
 		problem.Cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", list(eligible))
 		problem.NextStep = "restore one of those nodes, or " + elect
 		if i := slices.IndexFunc(eligible, offline); i >= 0 {
@@ -113,13 +126,16 @@ func explainNoLeader(d *diagnosis, problem *health.Problem, t *metadata.Topic, p
 				eligible[i], elect)
 		}
 	} else if fault.kind == "" {
+		// No replica is known to be complete, and none has a fault that the caller has already described.
 		problem.Cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
 		problem.NextStep = elect
 	}
 }
 
-// replicaFault returns what keeps a replica out of the ISR, if that is known.
+// replicaFault returns what keeps a replica out of the ISR, or the zero nodeFault if that is not known.
 func replicaFault(d *diagnosis, r replicaID, p *metadata.Partition) nodeFault {
+	// dir is the replica's data directory. It is nil if the node has only one, or if the directory has been
+	// replaced or removed.
 	dir := d.dirs[r.node].holding(d.Image, r.node, p)
 	switch {
 	case d.corrupt[r]:

@@ -14,14 +14,18 @@ import (
 // longAgo is before every instant.
 const longAgo = clock.Instant(math.MinInt64 / 2)
 
-// peer is what a node knows of another.
+// peer is what a node knows of another. Every health message that this node sends is also a ping: the peer
+// echoes its send time in a reply, which gives the round-trip time.
 type peer struct {
-	node    metadata.NodeID
+	node metadata.NodeID
+	// addedAt is when this node began to expect messages from the peer. Silence counts from then.
 	addedAt clock.Instant
-	heardAt clock.Instant // or longAgo
-	down    bool          // its connection was refused or reset since heardAt
+	// heardAt is the time of the peer's last message of any kind, or longAgo.
+	heardAt clock.Instant
+	down    bool // its connection was refused or reset since heardAt
 
-	report       *report // the latest, or nil
+	report *report // the latest, or nil
+	// reportedAt and reportedWall are when that report arrived, by the monotonic and the wall clock.
 	reportedAt   clock.Instant
 	reportedWall int64
 
@@ -29,10 +33,12 @@ type peer struct {
 	answered bool // the last ping has been answered
 	// timed means that the last ping measures a round trip. That needs the ping before it to have been
 	// answered, since otherwise it may have waited for a connection.
-	timed                       bool
+	timed bool
+	// The number and the total duration of the measured round trips.
 	roundTrips, roundTripMicros int64
 }
 
+// ping records that a message is being sent to the peer.
 func (p *peer) ping(now clock.Instant) {
 	p.pingedAt, p.timed, p.answered = now, p.answered && !p.down, false
 }
@@ -50,7 +56,7 @@ func (s *peerSet) find(node metadata.NodeID) *peer {
 	return nil
 }
 
-// update makes the set match the registered brokers.
+// update makes the set match the registered brokers. A new peer that is fenced starts as down.
 func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.Instant) {
 	var list []*peer
 	for b := range image.Brokers() {
@@ -69,6 +75,7 @@ func (s *peerSet) update(image metadata.Image, self metadata.NodeID, now clock.I
 	s.list = list
 }
 
+// fresh reports whether p has a report that is younger than the timeout.
 func (s *peerSet) fresh(p *peer, now clock.Instant) bool {
 	return p.report != nil && now.Sub(p.reportedAt) < s.timeout
 }
@@ -84,6 +91,7 @@ func (s *peerSet) receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 	if p == nil {
 		return nil
 	}
+	// Only the first reply to the latest ping counts.
 	if msg.Reply && !p.answered && msg.SentAt == int64(p.pingedAt) {
 		if p.answered = true; p.timed && !p.down {
 			p.roundTrips++

@@ -16,22 +16,28 @@ type predictionReport struct {
 	Forecasts []predict.Forecast `json:"forecasts,omitempty"`
 }
 
-// predictions feeds the failure predictor (package predict), and turns its forecasts into problems.
+// predictions feeds the failure predictor (package predict), and turns its forecasts into problems. The
+// predictor takes one input per window (pawl.predict.window.ms), which usually spans several ticks of the
+// monitor. In between, the results of the last window are reused.
 type predictions struct {
 	predictor *predict.Predictor
 	report    predictionReport // of the last window
 	warnings  []health.Problem
 }
 
+// newPredictions continues from the state that the previous process has saved, if that is valid. clean says
+// whether that process shut down cleanly.
 func newPredictions(cfg *Config, saved []byte, clean bool) predictions {
 	window := max(time.Duration(cfg.Broker.Int("pawl.predict.window.ms"))*time.Millisecond, cfg.Interval)
 	p := predict.New(predict.Config{Node: cfg.Node, Window: window, Thresholds: predict.DefaultThresholds()})
+	// An unclean start counts as a crash only if there was a state to restore.
 	if p.UnmarshalBinary(saved) == nil && !clean {
 		p.Crashed()
 	}
 	return predictions{predictor: p}
 }
 
+// due reports whether the current window has ended.
 func (p *predictions) due(uptime time.Duration) bool { return p.predictor.Due(uptime) }
 
 func (p *predictions) state() []byte {
@@ -39,7 +45,8 @@ func (p *predictions) state() []byte {
 	return state
 }
 
-// observe fills the predictor's part of the node's report and returns its warnings.
+// observe gives the predictor its next input if a window has ended. It fills in the predictor's part of
+// own, the node's health report, and returns a problem for each forecast that is firing.
 func (p *predictions) observe(v *view, commits []groupCommits, own *report) []health.Problem {
 	due := p.due(v.Uptime)
 	if due {
@@ -47,6 +54,8 @@ func (p *predictions) observe(v *view, commits []groupCommits, own *report) []he
 		p.predictor.SetSlowDiskPercent(min(v.rule(health.DiskSlow).Threshold, predict.Never/2))
 		p.predictor.Observe(predictorInput(v, commits))
 	}
+	// SetFullDirs tells the predictor at every tick which directories are full, and reports whether that
+	// has changed a forecast. Rebuild the results then, and after each window.
 	if p.predictor.SetFullDirs(&v.Sample) || due {
 		p.report, p.warnings = predictionReport{p.predictor.Summary(), p.predictor.Forecasts()}, nil
 		for _, f := range p.report.Forecasts {
@@ -62,19 +71,24 @@ func (p *predictions) observe(v *view, commits []groupCommits, own *report) []he
 	return p.warnings
 }
 
+// warning converts a forecast to a problem of the given kind.
 func warning(v *view, kind health.Kind, f predict.Forecast) health.Problem {
 	problem := health.Problem{Kind: kind, Resource: nodeResource(f.Node), Text: cmp.Or(f.Headline, v.rule(kind).Doc), Cause: f.Cause, NextStep: f.NextStep}
 	problem.Group, problem.Topic, problem.LogDir = f.Group, f.Topic, clipTo(f.LogDir, maxPathBytes)
 	for _, e := range f.Evidence {
 		problem.Evidence = append(problem.Evidence, e.Name+": "+e.Value)
 	}
+	// The controller may have demoted this node, that is, moved leadership off it. Mention that with every
+	// kind of forecast that can lead to a demotion.
 	if f.Kind != predict.DiskFull && f.Kind != predict.RetentionLoss && v.Image.Demoted() == v.Node {
 		problem.Evidence = append(problem.Evidence, "leadership: the node is demoted")
 	}
 	return problem
 }
 
-// thresholds takes the predictor's levels from the alert rules.
+// thresholds returns the scores at which forecasts fire, taken from the alert rules of the same names. Each
+// is capped well below predict.Never, the score of a forecast that sees no failure, so that such a forecast
+// cannot fire however high the rule's threshold is.
 func thresholds(v *view) predict.Thresholds {
 	t := predict.DefaultThresholds()
 	for kind := range predict.Kinds {
@@ -83,6 +97,8 @@ func thresholds(v *view) predict.Thresholds {
 	return t
 }
 
+// predictorInput collects the node's sample, the round trips to its peers, their predictors' summaries, and
+// the committed offsets in the partitions that it leads.
 func predictorInput(v *view, commits []groupCommits) predict.Input {
 	in := predict.Input{Sample: &v.Sample}
 	for _, p := range v.peers.list {

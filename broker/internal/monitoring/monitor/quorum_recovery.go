@@ -15,7 +15,11 @@ type abstention struct {
 	NextStep string `json:"nextStep"`
 }
 
-// abstentionOf returns nil for a node that takes part.
+// abstentionOf returns why a node with the quorum status s takes no part, or nil if it does take part.
+// There are two reasons:
+//   - s.Fork: the leader has committed entries that contradict the node's own.
+//   - s.Wait: the node has restarted and may have lost entries, so it does not vote until other voters have
+//     confirmed that it has not, or have sent the entries.
 func abstentionOf(node metadata.NodeID, s quorum.Status, now clock.Instant) *abstention {
 	if s.Fork != nil {
 		return &abstention{s.Fork.Cause(), s.Fork.NextStep()}

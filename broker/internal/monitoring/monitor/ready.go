@@ -9,7 +9,8 @@ import (
 )
 
 // ready reports whether clients should be sent to this node. disconnectedAt is when it lost contact with
-// the controller, and grace allows for an election.
+// the controller, or clock.Never. For the period grace after that the node stays ready regardless, which
+// allows for an election.
 func ready(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
 	if v.Phase != "serving" || v.fenced(v.Node) {
 		return false
@@ -21,10 +22,13 @@ func ready(v *view, disconnectedAt clock.Instant, grace time.Duration) bool {
 		return true
 	}
 	for _, p := range v.peers.reporting(v.now) {
+		// A report from within the grace period may predate the loss of the controller, and proves nothing.
 		if p.report.Connected && p.reportedAt >= disconnectedAt.Add(grace) {
 			return false // the cluster has a controller, and this node's metadata is stale
 		}
 	}
+	// Without a controller no leader is elected and no ISR shrinks. So a partition can be served only if it
+	// has a leader and its whole ISR is reachable.
 	unreachable := func(node metadata.NodeID) bool { return !v.reachable(node) }
 	for t := range v.Image.Topics() {
 		for p := range v.Image.Partitions(t.ID) {

@@ -14,8 +14,8 @@ type rebalanceTracker struct {
 	latest map[string]wire.Rebalance // by group, at the last tick
 }
 
-// observe returns an event for each rebalance since the last call. Those beyond the limit are summarized
-// in one event.
+// observe returns an event for each rebalance since the last call. It returns at most maxEventsPerKind, and
+// reserves the last of those for a count of the omitted rebalances.
 func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Event) {
 	latest, omitted := map[string]wire.Rebalance{}, 0
 	for _, g := range groups {
@@ -23,6 +23,8 @@ func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Ev
 			continue
 		}
 		latest[g.ID] = g.Rebalances[len(g.Rebalances)-1]
+		// g.Rebalances is the group's recent history, oldest first. Start after the last rebalance that the
+		// previous call saw. If that is not in the list, Index returns -1 and all are new.
 		for _, r := range g.Rebalances[slices.Index(g.Rebalances, t.latest[g.ID])+1:] {
 			if len(events) == maxEventsPerKind-1 {
 				omitted++

@@ -35,20 +35,22 @@ type report struct {
 	Abstention *abstention `json:"abstention,omitempty"`
 
 	// Problems are those that only the sender can see.
-	Problems     []health.Problem `json:"problems,omitempty"`
+	Problems []health.Problem `json:"problems,omitempty"`
+	// Omitted counts the problems that were left out because of a size limit.
 	Omitted      int              `json:"omitted,omitempty"`
 	SilentVoters []health.Problem `json:"silentVoters,omitempty"` // from the controller
 	Events       []health.Event   `json:"events,omitempty"`
 	Commits      []groupCommits   `json:"commits,omitempty"` // in partitions that the receiver leads
 	predictionReport
 
-	// Ballot is for the election of the notifier. Digest is a hash of the sender's notification log,
-	// Log.
+	// Ballot is for the election of the notifier, the one node that sends notifications. Log is the
+	// sender's record of the notifications sent, and Digest is a hash of it.
 	Ballot alert.Ballot  `json:"ballot"`
 	Digest uint64        `json:"digest,omitempty"`
 	Log    []alert.Entry `json:"log,omitempty"` // if the receiver's digest differs
 }
 
+// setProblems adds up to maxReportedPerKind problems of each kind, and counts the rest in Omitted.
 func (r *report) setProblems(problems []health.Problem) {
 	counts := map[health.Kind]int{}
 	for _, p := range problems {
@@ -60,9 +62,12 @@ func (r *report) setProblems(problems []health.Problem) {
 	}
 }
 
-// encode shortens the lists, least important first, until the report fits.
+// encode returns the report as JSON of at most maxBytes. While the report is too large, it halves the least
+// important list that is not yet empty. It returns nil if emptying them all is not enough.
 func (r report) encode(maxBytes int) []byte {
+	// Sort the newest notifications first, so that halving keeps them.
 	slices.SortStableFunc(r.Log, func(a, b alert.Entry) int { return cmp.Compare(b.Version, a.Version) })
+	// After each round, the problems that were cut are added to Omitted.
 	for total := r.Omitted + len(r.Problems); ; r.Omitted = total - len(r.Problems) {
 		payload, _ := json.Marshal(r) // cannot fail for this type
 		if len(payload) <= maxBytes {
@@ -74,6 +79,7 @@ func (r report) encode(maxBytes int) []byte {
 	}
 }
 
+// halve drops the second half of a list. It returns false if the list was already empty.
 func halve[T any](list *[]T) bool {
 	n := len(*list)
 	*list = (*list)[:n/2]

@@ -12,12 +12,17 @@ import (
 // seriesMeter computes the node's time series. It keeps the cumulative counters of the last tick, to
 // turn them into rates and percentiles.
 type seriesMeter struct {
-	uptime         time.Duration
-	counters       [health.RequestErrors + 1]int64 // by column
+	// uptime is that of the last tick.
+	uptime time.Duration
+	// counters has the totals behind the columns of a health.Row that are rates. Those are the first
+	// columns, up to RequestErrors, so both have the same indexes.
+	counters [health.RequestErrors + 1]int64
+	// The latencies of clients' Produce requests, and of synced writes to partition logs.
 	produce, syncs telemetry.Histogram
 }
 
-// measure returns the values of a health.Row for the time since the last call.
+// measure returns the values of a health.Row for the time since the last call, and keeps the counters of s
+// for the next. The series of requests count only those of clients.
 func (m *seriesMeter) measure(s *telemetry.Sample, lag, connections int64) []int64 {
 	before := *m
 	*m = seriesMeter{uptime: s.Uptime, syncs: s.Disk.Commits}
@@ -42,6 +47,7 @@ func (m *seriesMeter) measure(s *telemetry.Sample, lag, connections int64) []int
 		health.LogBytes: s.Replicas.SizeBytes, health.Leaders: int64(s.Replicas.Leaders), health.Replicas: int64(s.Replicas.Count),
 		health.UnderReplicatedPartitions: int64(s.Replicas.UnderReplicated), health.Lag: lag, health.Connections: connections,
 	}
+	// A total of 0 means that the size of the disk is unknown.
 	if s.Disk.TotalBytes == 0 {
 		values[health.DiskUsedBytes], values[health.DiskFreeBytes] = health.Missing, health.Missing
 	}
@@ -52,6 +58,8 @@ func (m *seriesMeter) measure(s *telemetry.Sample, lag, connections int64) []int
 	return values[:]
 }
 
+// p99Micros returns the 99th percentile (990 thousandths) in microseconds, or Missing for an empty
+// histogram.
 func p99Micros(h telemetry.Histogram) int64 {
 	if h.Count == 0 {
 		return health.Missing

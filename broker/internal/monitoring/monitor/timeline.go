@@ -12,7 +12,9 @@ import (
 // so that the failover of 10,000 partitions does not flood the history.
 const maxEventsPerKind = 20
 
-// timeline collects the events between two ticks.
+// timeline collects the cluster events that occur between two ticks of the monitor, for the history. It
+// derives most of them by comparing each metadata image with the previous one. In its methods, wall is the
+// time of the events in milliseconds since 1970.
 type timeline struct {
 	image      metadata.Image // as of the last change
 	controller metadata.NodeID
@@ -39,7 +41,7 @@ func (t *timeline) record(wall int64, kind string, r health.Resource, format str
 	t.events = append(t.events, health.Event{At: wall, Kind: kind, Resource: r, Text: fmt.Sprintf(format, args...)})
 }
 
-// add records events of a report, at this node's time.
+// add records the events of a node's health report. They get this node's time, not the sender's.
 func (t *timeline) add(wall int64, events ...health.Event) {
 	for _, e := range events[:min(len(events), maxEventsPerKind)] {
 		if t.admit(e.Kind) {
@@ -48,7 +50,9 @@ func (t *timeline) add(wall int64, events ...health.Event) {
 	}
 }
 
-// take adds the alerts that fired or resolved, and empties the timeline.
+// take returns the collected events and starts a new collection. It first adds a count for each kind that
+// exceeded its limit, and an event for each alert in transitions, which are those that have fired or
+// resolved.
 func (t *timeline) take(transitions []health.Alert, wall int64) []health.Event {
 	for _, c := range t.counts {
 		if c.count > maxEventsPerKind {
@@ -107,6 +111,8 @@ func (t *timeline) topics(wall int64, topics []*metadata.Topic, change string) {
 	}
 }
 
+// nodeChange describes how a node's registration differs between two images, or returns "" if the change is
+// not worth an event.
 func nodeChange(before, after metadata.Image, node metadata.NodeID) string {
 	old, was := before.Broker(node)
 	b, is := after.Broker(node)
@@ -127,6 +133,8 @@ func nodeChange(before, after metadata.Image, node metadata.NodeID) string {
 	return ""
 }
 
+// partition records the changes of a partition's leader, ISR and replicas since the previous image. The
+// creation or deletion of a partition causes no event here.
 func (t *timeline) partition(image metadata.Image, id metadata.TopicID, index int32, wall int64) {
 	old, was := t.image.Partition(id, index)
 	p, is := image.Partition(id, index)

@@ -10,34 +10,42 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// view is everything that a node knows at one instant.
+// view is everything that a node knows at one instant: its own measurements and metadata image (the
+// Sample), the state of the metadata quorum, and the health reports of its peers.
 type view struct {
 	telemetry.Sample
-	now        clock.Instant
-	members    []quorum.MemberStatus
-	quorumID   quorum.ID
+	now      clock.Instant
+	members  []quorum.MemberStatus
+	quorumID quorum.ID
+	// loss is set if voters have returned with empty data directories.
 	loss       *quorum.Loss
 	controller metadata.NodeID // or metadata.NoNode
-	abstention *abstention     // of this node, or nil
-	own        *report
-	peers      *peerSet
-	rules      []health.Rule
-	silences   []health.Silence // that have not expired
+	// abstention says why this node takes no part in the metadata quorum, or is nil.
+	abstention *abstention
+	// own is this node's latest health report.
+	own      *report
+	peers    *peerSet
+	rules    []health.Rule
+	silences []health.Silence // that have not expired
 }
 
+// view samples the node and returns its current view. It also updates m.peers to the registered brokers.
 func (m *Monitor) view(in Input, detail telemetry.Detail) *view {
 	v := &view{Sample: in.Sample(detail), now: in.Now, members: in.Quorum.Members, own: &m.own, peers: &m.peers}
 	v.abstention = abstentionOf(v.Node, in.Quorum, in.Now)
 	v.quorumID, v.loss = in.QuorumID, in.Loss
 	m.peers.update(v.Image, v.Node, in.Now)
-	// An observer never starts an election, so Raft lets it remember a silent leader for ever. Discard a
-	// leader that is unreachable or that itself reports no contact with a controller.
+	// The controller is the Raft leader. But a node that is not a voter never starts an election, so Raft
+	// lets it remember a silent leader for ever. If another node is the leader and does not answer
+	// heartbeats, consult the health reports: discard a leader that is unreachable, or that itself reports
+	// no contact with a controller.
 	if v.controller = v.Quorum.Leader; v.controller != v.Node && !v.connected() && v.reportsEnabled() {
 		if r := v.report(v.controller); !v.reachable(v.controller) || r != nil && !r.Connected {
 			v.controller = metadata.NoNode
 		}
 	}
-	// Errors are ignored: the controller has validated the values, perhaps in a newer release.
+	// settings includes the dynamic broker settings. The dynamic rules are applied on top of the static
+	// ones. Parse errors are ignored: the controller has validated the values, perhaps in a newer release.
 	settings := m.cfg.Broker.On(v.Image, v.Node)
 	v.rules, _ = health.ParseRules(m.cfg.Broker.Text(health.RulesSetting), settings.Text(health.RulesSetting))
 	silences, _ := health.ParseSilences(settings.Text(health.SilencesSetting))
@@ -63,6 +71,9 @@ func (v *view) connected() bool {
 	return v.controller != metadata.NoNode && (v.Lease.Held || v.Lease.Connected)
 }
 
+// reachable reports whether node is this node, or a peer that was heard from within the timeout and whose
+// connection has not failed since. A new peer has one timeout to send its first message. No peer is
+// reachable while the feature level allows no reports.
 func (v *view) reachable(node metadata.NodeID) bool {
 	p := v.peers.find(node)
 	return node == v.Node || v.reportsEnabled() && p != nil && !p.down && v.now.Sub(max(p.heardAt, p.addedAt)) < v.peers.timeout
@@ -85,6 +96,7 @@ func (v *view) report(node metadata.NodeID) *report {
 	return nil
 }
 
+// diskFull reports whether a node's disk is full, according to its recent report or to the image.
 func (v *view) diskFull(node metadata.NodeID) bool {
 	if node == v.Node {
 		return v.Disk.Full
@@ -95,6 +107,8 @@ func (v *view) diskFull(node metadata.NodeID) bool {
 	return r != nil && r.DiskFull || registered && b.DiskFull && !b.Fenced && v.connected()
 }
 
+// nodes describes the registered nodes, for health.Status. At a feature level without reports, a node is
+// listed as reachable unless it is fenced.
 func (v *view) nodes() []health.Node {
 	nodes, names := []health.Node{}, health.SeriesNames()
 	for b := range v.Image.Brokers() {
@@ -108,6 +122,7 @@ func (v *view) nodes() []health.Node {
 		if r := v.report(b.Node); r != nil {
 			n.Series = map[string]int64{}
 			for i, value := range r.Values {
+				// A negative value is health.Missing.
 				if value >= 0 {
 					n.Series[names[i]] = value
 				}

@@ -19,7 +19,7 @@ type API struct {
 	Key kmsg.Key
 	// Client is the versions served to clients, or nil if only nodes use the API.
 	Client *Versions
-	// Gates withhold some of those versions below a feature level.
+	// Gates make some of those versions unavailable until the cluster reaches a feature level.
 	Gates []Gate
 	// Peer is how nodes send the API to each other, or nil if they do not.
 	Peer *Peer
@@ -60,7 +60,8 @@ type Peer struct {
 	Sender func(kmsg.Request) int32
 }
 
-// Link is one of the connections between two nodes. See wire.Link.
+// Link is one of the connections between two nodes. Each class of traffic has its own, to avoid
+// head-of-line blocking. wire.Link describes them.
 type Link uint8
 
 // The links.

@@ -37,7 +37,8 @@ func perEntry(path string, unknown ...string) ErrorFunc {
 	}
 }
 
-// entriesOnly leaves the response's own ErrorCode at zero.
+// entriesOnly returns an ErrorFunc like f that reports the error only in the entries, and leaves the
+// response's own ErrorCode at zero.
 func (f ErrorFunc) entriesOnly() ErrorFunc {
 	return func(req kmsg.Request, e Error) kmsg.Response {
 		resp := f(req, e)
@@ -56,7 +57,9 @@ func (f ErrorFunc) since(version int16, newer ErrorFunc) ErrorFunc {
 	}
 }
 
-// fill makes resp the failed counterpart of req, which is a request or one of its entries.
+// fill makes resp the failed counterpart of req, which is a request or one of its entries. It sets the
+// error in resp, and then recurses into the first list of path, with one response entry for each request
+// entry. path and unknown are as for perEntry.
 func (e Error) fill(req, resp reflect.Value, path string, unknown []string) {
 	echo(req, resp)
 	assign(resp.FieldByName("ErrorCode"), reflect.ValueOf(e.Code))
@@ -73,20 +76,23 @@ func (e Error) fill(req, resp reflect.Value, path string, unknown []string) {
 	to.Grow(from.Len())
 	to.SetLen(from.Len())
 	for i := range from.Len() {
+		// Every kmsg struct has a method Default, which sets the protocol's default values.
 		to.Index(i).Addr().Interface().(interface{ Default() }).Default()
 		e.fill(from.Index(i), to.Index(i), rest, unknown)
 	}
 }
 
-// echo copies the fields that identify a request or an entry, such as Topic and Partition, to the
-// response. If the entry is a plain string or number, it goes to the first identifying field of the same
-// type.
+// echo copies the fields that identify a request or an entry, such as Topic and Partition, to the response
+// fields of the same names. If the entry is a plain string or number, it goes to the first identifying
+// field that has its type, or is a pointer to its type.
 func echo(req, resp reflect.Value) {
 	for i := range resp.NumField() {
 		switch name := resp.Type().Field(i).Name; name {
 		case "Topic", "TopicID", "Partition", "Group", "GroupID", "MemberID", "Key", "ResourceType", "ResourceName",
 			"TransactionalID", "ProducerID", "AllowReplicationFactorChange":
 			if req.Kind() == reflect.Struct {
+				// The assignment fails if the types differ. Topic may be a string in the request and a
+				// *string in the response, so try its address too.
 				if value := req.FieldByName(name); !assign(resp.Field(i), value) && value.IsValid() && name == "Topic" {
 					assign(resp.Field(i), value.Addr()) // nullable only in the response
 				}
@@ -97,7 +103,7 @@ func echo(req, resp reflect.Value) {
 	}
 }
 
-// assign sets a field if both sides exist and have the same type.
+// assign sets a field if both sides exist and have the same type, and reports whether it did.
 func assign(field, value reflect.Value) bool {
 	ok := field.IsValid() && value.IsValid() && field.Type() == value.Type()
 	if ok {

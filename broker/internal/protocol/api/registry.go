@@ -28,7 +28,7 @@ func (r Registry[H]) Lookup(req kmsg.Request) (H, bool) {
 	return h, ok
 }
 
-// KeyOf returns the key of a request type.
+// KeyOf returns the key of a request type. R is a pointer type whose Key method must accept a nil receiver.
 func KeyOf[R kmsg.Request]() kmsg.Key {
 	var req R
 	return kmsg.Key(req.Key())

@@ -16,8 +16,16 @@ const (
 	Repair         kmsg.Key = 30005
 )
 
-// table lists every API in key order. A version range ends below the first version
-// whose semantics pawl lacks.
+// table lists every API in key order. A version range ends below the first version whose semantics pawl
+// lacks.
+//
+// Type API documents the fields. A row without Client is used only between nodes, and one without Peer only
+// by clients. Errors says how to build the response to a request that fails as a whole (see errors.go):
+//   - topLevel(fields...) sets the response's own error code, and sets the named fields to -1.
+//   - perEntry("Topics.Partitions", fields...) also repeats the error for each entry of those nested lists
+//     of the request, and sets the fields of the innermost entries. "A>B" is a list that is named A in the
+//     request and B in the response.
+//   - f.since(v, g) uses f below version v, and g from v on.
 var table = []*API{
 	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before
 	// 2.11.1 disables gzip, snappy and lz4 (KAFKA-18659). Version 12 adds partitions to
@@ -69,8 +77,8 @@ var table = []*API{
 	{Key: kmsg.DescribeConfigs, Client: versions(1, 4), Route: Image, ACL: onNamedResource(describeConfigs), Errors: perEntry("Resources")},
 	{Key: kmsg.AlterConfigs, Client: versions(0, 2), Route: Controller, ACL: onNamedResource(alterConfigs), Errors: perEntry("Resources")},
 	{Key: kmsg.AlterReplicaLogDirs, Client: versions(1, 2), Route: Node, ACL: onCluster(alter), Errors: perLogDirReplica},
-	// Before version 3 a failure is an empty response. From LevelAvailability the controller
-	// sends it to plan replica moves.
+	// Before version 3 a failure is an empty response. From the feature level LevelAvailability on, the
+	// controller sends this request to brokers to plan replica moves.
 	{Key: kmsg.DescribeLogDirs, Client: versions(1, 5), Route: Node, ACL: onCluster(describe), Errors: topLevel(),
 		Peer: &Peer{Version: 4, Link: ForwardLink}},
 	{Key: kmsg.SASLAuthenticate, Client: versions(0, 2), Route: Connection, ACL: ACL{Public: true}, Errors: topLevel()},
@@ -143,10 +151,13 @@ func versions(lowest, highest int16) *Versions {
 	return &Versions{Advertised: lowest, Min: lowest, Max: highest}
 }
 
+// transactionsFrom makes the versions from version on unavailable until the cluster's feature level enables
+// transactions.
 func transactionsFrom(version int16) []Gate {
 	return []Gate{{From: version, Level: metadata.LevelTransactions}}
 }
 
+// sender adapts a function that reads the sender's node id from one type of request, for Peer.Sender.
 func sender[R kmsg.Request](id func(R) int32) func(kmsg.Request) int32 {
 	return func(req kmsg.Request) int32 { return id(req.(R)) }
 }
@@ -172,6 +183,7 @@ var (
 	onNamedResource   = on(kmsg.ACLResourceTypeAny)
 )
 
+// on returns a constructor of ACLs for one resource type, so that a row can say onTopic(read).
 func on(resource kmsg.ACLResourceType) func(kmsg.ACLOperation) ACL {
 	return func(op kmsg.ACLOperation) ACL { return ACL{Operation: op, Resource: resource} }
 }

@@ -30,7 +30,7 @@ type Endpoint struct {
 	Plaintext bool
 }
 
-// Encode returns the list that a broker publishes.
+// Encode returns the list that a broker publishes, or "" if its only listener is plaintext.
 func Encode(endpoints []Endpoint) string {
 	if len(endpoints) == 1 && endpoints[0].Plaintext {
 		return ""
@@ -40,6 +40,7 @@ func Encode(endpoints []Endpoint) string {
 	for _, e := range endpoints {
 		item := e.Name + "://" + e.Host + ":" + strconv.Itoa(int(e.Port))
 		if e.Plaintext {
+			// Clear star, so that only the first plaintext listener is marked.
 			item, star = star+item, ""
 		}
 		items = append(items, item)
@@ -47,7 +48,8 @@ func Encode(endpoints []Endpoint) string {
 	return strings.Join(items, ",")
 }
 
-// find returns the endpoint of a list with a name, or the starred one for "*".
+// find returns the endpoint of a list that has the given name, or the starred one for "*". It returns false
+// if there is none or its address is malformed. Plaintext is set only for the starred endpoint.
 func find(list, name string) (Endpoint, bool) {
 	for item := range strings.SplitSeq(list, ",") {
 		item, starred := strings.CutPrefix(item, "*")
@@ -60,13 +62,14 @@ func find(list, name string) (Endpoint, bool) {
 	return Endpoint{}, false
 }
 
-// Resolve returns the address of a broker for a client of the named listener of broker
-// self, or false if it has no such listener. host and port are its registered address.
+// Resolve returns the address of broker node that broker self should give to a client that is connected to
+// its listener name. It returns false if node has no corresponding listener. host and port are the address
+// that node has registered.
 func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.NodeID, host string, port int32) (string, int32, bool) {
-	// Without a name, use the registered address. A client of the internal listener gets the peer
-	// address.
+	// Without a name, use the registered address. The internal listener serves clients that authenticate as
+	// a node of the cluster. They get the address of node's peer listener, if it has one.
 	if name == "" || name == wire.InternalListener {
-		// Below this level a peer listener may not accept internal clients.
+		// Below this feature level a peer listener may not accept internal clients.
 		if b, ok := m.Broker(node); ok && name != "" && b.PeerPort != 0 && m.FeatureLevel() >= metadata.LevelOperations {
 			return b.PeerHost, b.PeerPort, true
 		}
@@ -81,9 +84,12 @@ func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.
 	// correspond.
 	own, _ := m.BrokerConfig(self, Config)
 	if list == "" {
+		// node has only its registered address. It applies if self has no list either, or if the client is
+		// on self's starred listener.
 		e, _ := find(own, name)
 		return host, port, own == "" || e.Plaintext
 	}
+	// node has a list. Its starred listener applies only if self has none.
 	e, ok := find(list, "*")
 	return e.Host, e.Port, ok && own == ""
 }
