@@ -36,6 +36,7 @@ func (a *producerIDAllocator) take() (record.ProducerID, bool) {
 // dropUsedBlock discards a block whose ids are already in the logs, and reports whether it did. A
 // new producer with such an id would have its first batches taken for duplicates.
 func (a *producerIDAllocator) dropUsedBlock() bool {
+	// Take from a copy, to see the next id without using it up.
 	block := a.block
 	if next, ok := block.Take(); !ok || next >= a.floor() {
 		return false
@@ -47,6 +48,7 @@ func (a *producerIDAllocator) dropUsedBlock() bool {
 // refill requests a new block and calls done with whether one arrived. Earlier waiters
 // may have used it up by then.
 func (a *producerIDAllocator) refill(done func(ok bool)) {
+	// Only the first waiter sends a request.
 	if a.waiters = append(a.waiters, done); len(a.waiters) == 1 {
 		a.request()
 	}
@@ -56,10 +58,13 @@ func (a *producerIDAllocator) request() {
 	a.call(&kmsg.AllocateProducerIDsRequest{BrokerID: int32(a.node), BrokerEpoch: int64(a.epoch())}, a.refilled)
 }
 
+// refilled takes the controller's response, which is nil if there was none, and calls the waiters.
 func (a *producerIDAllocator) refilled(resp kmsg.Response) {
 	if allocated, ok := resp.(*kmsg.AllocateProducerIDsResponse); ok {
 		a.block = controller.ProducerIDsOf(allocated)
 	}
+	// A controller whose metadata was restored from a backup allocates ids again. Keep asking until it is
+	// past the floor.
 	if a.dropUsedBlock() {
 		a.request()
 		return

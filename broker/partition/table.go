@@ -45,8 +45,8 @@ type Table struct {
 	disk         diskGuard
 	dirs         []*directory // by job.Dir
 
-	producerIDFloor record.ProducerID
-	lastTicket      job.Ticket
+	producerIDFloor record.ProducerID // see ProducerIDFloor
+	lastTicket      job.Ticket        // the last id given to a job, by which its result is matched
 
 	// AuthorizeFetch, if set, reports whether a client may fetch from a topic now. asReplica
 	// means that its request has a replica id.
@@ -99,10 +99,11 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	return t
 }
 
-// Done takes the result of a job that the table submitted.
+// Done takes the result of a job that the table submitted, and passes it to the component that waits for it.
 func (t *Table) Done(res job.Result, at Moment, out *Out) {
 	switch j := res.Job.(type) {
 	case job.Append:
+		// An early result says that the batches are readable but not synced yet. The final one follows.
 		if res.Early {
 			t.writer.written(j, res, at, out)
 			return
@@ -110,6 +111,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.writer.synced(j, res, at, out)
 		t.writer.unpinRequest(t.dirs[res.Dir], j, out)
 	case job.Read:
+		// Coordinators and fetches both submit reads. readDone reports whether this was a coordinator's.
 		if !t.local.readDone(j, res, at, out) {
 			t.fetches.readDone(j, res, at, out)
 		}
@@ -128,6 +130,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 	case job.Compact, job.Swap, job.StopCompaction:
 		t.cleaner.done(res, at, out)
 	case job.Roll:
+		// The cleaner tracks every segment roll, and the reclaimer may be waiting for one.
 		t.cleaner.rolled(res, at)
 		t.reclaimer.rolled(res, at, out)
 	case job.FindExpired:
@@ -137,6 +140,8 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 	case job.Scrub:
 		t.scrubber.done(j, res, at, out)
 	case job.Inspect:
+		// The job served another replica's repair if repairSource knows its ticket, and otherwise a local
+		// one.
 		if !t.repairSource.done(j.Ticket, res, at, out) {
 			t.repairs.turn.done(res, at, out)
 		}
@@ -156,7 +161,7 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 		t.mover.checkpointed(at, out)
 	case job.Space:
 		t.disk.measured(res, at, out)
-		t.reclaimer.next(at, out)
+		t.reclaimer.next(at, out) // frees space if the measurement shows that it is low
 	}
 }
 
@@ -176,7 +181,7 @@ func (t *Table) Wake(at Moment, out *Out) {
 	if at.Now >= t.candidacies.reportAt {
 		t.candidacies.report(at.Now, out)
 	}
-	t.throttles.wake(false, at, out)
+	t.throttles.wake(false, at, out) // false: only the waits that are over
 	if at.Now >= t.deletions.next() {
 		t.deletions.check(at, out)
 	}
@@ -199,6 +204,7 @@ func (t *Table) Drain(at Moment, out *Out) {
 	t.maintenance.stopped = true
 	t.mover.stop(out)
 	t.recompressor.stop(at, out)
+	// These limits treat every waiting request as timed out. Never-1 is the latest real deadline.
 	t.confirmer.advance(clock.Never, at, out)
 	t.fetches.expire(clock.Never-1, at, out)
 }
@@ -210,29 +216,35 @@ func (t *Table) apply(p *Partition, was observedState, ro *replica.Out, at Momen
 		t.Touched(p.log())
 	}
 	t.writer.acknowledge(ro.Done, out)
+	// ro.Propose is an ISR change for the controller.
 	if ro.Propose != nil && p.offline == nil {
 		t.isr.propose(p, ro.Propose, out)
 	} else if d := p.damage(); ro.Propose != nil && d != nil {
-		// Followers of a corrupt log only appear to lag. The controller is told of the
-		// corruption instead.
+		// Followers of a corrupt log only appear to lag, so the controller is told of the corruption instead.
+		// The proposal is kept, because the replica needs its outcome when the partition returns to service.
 		d.withheld = ro.Propose
 	}
-	t.isr.schedule(p)
+	t.isr.schedule(p) // the replica's next timer may have changed
 	t.follower.reportProgress(p, at, out)
 	is := p.observe()
 	if is == was {
 		return
 	}
 	if is.highWatermark != was.highWatermark {
+		// Update what depends on the high watermark: the producer state, the next checkpoint, and a
+		// follower's log start offset.
 		t.settle(p)
 		t.markChanged(p)
 		t.deletions.followStart(p, out)
+		// Records of an old leader epoch have been committed. If this log is later compared with a former
+		// leader's, only a saved high watermark proves that, so save it now.
 		if p.committedOldTail(at.Now) {
 			out.Checkpoint = true
 			t.dirOf(p).RequestCheckpoint()
 		}
 	}
-	// An append alone does not concern consumers.
+	// committed is the old state with the new log end. It equals the new state if nothing else has changed.
+	// Such an append wakes the fetches of followers, but not those of consumers.
 	committed := was
 	committed.readable, committed.logEnd = is.readable, is.logEnd
 	t.fetches.notify(p, committed == is, at, out)

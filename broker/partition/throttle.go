@@ -16,21 +16,24 @@ import (
 // throttles limits the replication traffic of replicas that are catching up (KIP-73). The traffic of a
 // throttled replica that is in sync counts towards the limit, but is never delayed. On a follower,
 // Partition.expendable means that it is in neither the ISR nor the ELR, and so may be delayed.
+//
+// A third limit applies to planned moves, the reassignments that the controller's rebalancing starts. It
+// covers only the new replica's backlog: the records that were committed when it began to fetch.
 type throttles struct {
 	table     *Table
-	leader    throttle
-	follower  throttle
-	rebalance throttle // for the copies of planned moves, on the follower
+	leader    throttle // for records sent to followers
+	follower  throttle // for records fetched from leaders
+	rebalance throttle // for the backlog of planned moves, on the follower
 }
 
 // throttle is a rate limit and the partitions that wait for it, oldest first.
 type throttle struct {
 	quota.Bucket
-	waiting []*Partition // some may have been dropped
-	listed  map[*Partition]bool
+	waiting []*Partition        // some may have been dropped
+	listed  map[*Partition]bool // the set of those in waiting
 }
 
-// delays makes a partition wait if the limit is exceeded.
+// delays reports whether the limit is exceeded, and if so adds p to the waiting partitions.
 func (t *throttle) delays(p *Partition) bool {
 	if t.Exceeded() && !t.listed[p] {
 		if t.listed == nil {
@@ -41,6 +44,8 @@ func (t *throttle) delays(p *Partition) bool {
 	return t.Exceeded()
 }
 
+// charge counts traffic towards the limit. That of in-sync replicas is never delayed, so ChargeExempt caps
+// the debt that it can run up.
 func (t *throttle) charge(bytes int64, inSync bool) {
 	if inSync {
 		t.ChargeExempt(bytes)
@@ -56,7 +61,8 @@ func (t *throttle) nextWake() clock.Instant {
 	return t.ReadyAt()
 }
 
-// release returns the waiting partitions if the limit allows it or force is set.
+// release credits the time that has passed. If the limit then allows it, or force is set, it removes and
+// returns all waiting partitions.
 func (t *throttle) release(now clock.Instant, force bool) (released []*Partition) {
 	if t.Refill(now); force || !t.Exceeded() {
 		released, t.waiting, t.listed = t.waiting, nil, nil
@@ -77,20 +83,21 @@ func (t *throttles) nextWake() clock.Instant {
 // wake re-examines the partitions whose wait is over, or with force all that wait.
 func (t *throttles) wake(force bool, at Moment, out *Out) {
 	for _, p := range t.leader.release(at.Now, force) {
-		t.table.fetches.notify(p, true, at, out)
+		t.table.fetches.notify(p, true, at, out) // true: wake only the fetches of followers
 	}
 	for _, p := range slices.Concat(t.follower.release(at.Now, force), t.rebalance.release(at.Now, force)) {
-		if t.table.partition(p.log()) == p {
+		if t.table.partition(p.log()) == p { // it has not been dropped meanwhile
 			t.table.follower.resume(p, at, out)
 		}
 	}
 }
 
-// delaysSend reports whether the leader must withhold records from a follower.
+// delaysSend reports whether the leader must withhold records from a follower. If so, p waits for wake.
 func (t *throttles) delaysSend(p *Partition, to metadata.NodeID, now clock.Instant) bool {
 	if !p.topic.leaderThrottled.has(p.index) {
 		return false
 	}
+	// Credit the time that has passed. A follower in the ISR or ELR is served whatever the limit.
 	if t.leader.Refill(now); mayLead(p, to) || !t.leader.delays(p) {
 		return false
 	}
@@ -121,6 +128,7 @@ func (t *throttles) received(p *Partition, got *wire.FetchedPartition, now clock
 		t.follower.Refill(now)
 		t.follower.charge(bytes, !p.expendable)
 	}
+	// The first response of a planned move fixes the end of its backlog. extra allocates p.rare.
 	if t.plannedCopy(p) && p.extra().backlogEnd == 0 {
 		p.rare.backlogEnd = got.HighWatermark
 	}
@@ -130,7 +138,8 @@ func (t *throttles) received(p *Partition, got *wire.FetchedPartition, now clock
 	}
 }
 
-// delaysFetch reports whether a follower must wait before its next fetch.
+// delaysFetch reports whether a follower must wait before its next fetch, because the follower limit or the
+// rebalance limit applies to it and is exceeded. If so, p waits for wake.
 func (t *throttles) delaysFetch(p *Partition) bool {
 	return p.expendable && p.topic.followerThrottled.has(p.index) && t.follower.delays(p) || t.copiesBacklog(p) && t.rebalance.delays(p)
 }
@@ -141,8 +150,7 @@ func (t *throttles) copiesBacklog(p *Partition) bool {
 	return p.rare != nil && p.replica.LogEnd() < p.rare.backlogEnd && t.plannedCopy(p)
 }
 
-// plannedCopy reports whether this replica is being added by a planned move: a reassignment that the
-// controller's rebalancing has started.
+// plannedCopy reports whether a planned move is adding this replica, and it is not in sync yet.
 func (t *throttles) plannedCopy(p *Partition) bool {
 	if !p.expendable {
 		return false
@@ -160,7 +168,8 @@ type throttledSet struct {
 
 func (s throttledSet) has(index int32) bool { return s.all || s.indexes[index] }
 
-// parseThrottled reads a validated list of partition:broker pairs, or "*".
+// parseThrottled reads a validated list of partition:broker pairs, or "*" for all. It keeps the partitions
+// whose broker is self.
 func parseThrottled(list string, self metadata.NodeID) throttledSet {
 	if list == "" || list == "*" {
 		return throttledSet{all: list == "*"}

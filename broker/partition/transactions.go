@@ -23,10 +23,13 @@ func (p *Partition) lastStable() record.Offset {
 	return p.replica.HighWatermark()
 }
 
-// settle passes the high watermark to the producer state, trims the index of aborted transactions, and
-// notes whether the partition has an open transaction.
+// settle is called when the high watermark has moved. It passes that to the producer state, trims the index
+// of aborted transactions, and notes for measureTransactions whether a transaction still lacks a committed
+// marker.
 func (t *Table) settle(p *Partition) {
 	p.producers.Settled(p.replica.HighWatermark())
+	// The index needs no entries below the log start offset, or below Clean, where compaction has already
+	// removed the aborted records.
 	p.producers.ShrinkAborted(max(p.view.Start(), p.view.Compaction().Clean), cmp.Or(t.cfg.AbortedIndexEntries, defaultAbortedIndexEntries))
 	if _, _, ok := p.producers.FirstUnstable(); ok {
 		t.maintenance.unstable[p] = true
@@ -38,10 +41,10 @@ func (t *Table) ProducerStatus(topic string, index int32, id record.ProducerID) 
 	if p, _ := t.find(topic, index); p != nil {
 		return p.producers.Status(id)
 	}
-	return new(producer.State).Status(id)
+	return new(producer.State).Status(id) // that of an unknown producer
 }
 
-// CheckMarker reports what AppendLocal would do with a marker now.
+// CheckMarker reports whether AppendLocal would now reject the marker b, or treat it as a duplicate.
 func (t *Table) CheckMarker(topic string, index int32, b record.Batch) (duplicate bool, err error) {
 	p, err := t.local.writable(topic, index)
 	if err != nil {
@@ -50,7 +53,8 @@ func (t *Table) CheckMarker(topic string, index int32, b record.Batch) (duplicat
 	return p.producers.CheckMarker(producer.Of(b))
 }
 
-// appendMarker appends a marker unless it is stale or a duplicate.
+// appendMarker appends a transaction marker, and acknowledges it to the waiter. It returns an error for a
+// stale marker. A duplicate is not appended, but acknowledged together with the producer's last marker.
 func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter, at Moment, out *Out) error {
 	info, status := producer.Of(b), p.producers.Status(b.ProducerID())
 	switch duplicate, err := p.producers.CheckMarker(info); {
@@ -76,6 +80,8 @@ func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter,
 // replica, as measured within the last second. A restart resets the age.
 func (t *Table) OldestTransaction() time.Duration { return t.maintenance.oldestTransaction }
 
+// measureTransactions updates oldestTransaction. It removes from m.unstable the partitions that were dropped,
+// and those whose transactions all have committed markers.
 func (m *maintenance) measureTransactions(now clock.Instant) {
 	m.oldestTransaction = 0
 	for p := range m.unstable { //pawl:unordered the maximum

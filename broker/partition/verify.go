@@ -57,7 +57,7 @@ type queuedBatch struct {
 
 // start requests the verification of a batch.
 func (v *verifier) start(p *Partition, b queuedBatch, out *Out) {
-	b.slot.pin()
+	b.slot.pin() // keeps the batch's memory until finish
 	v.lastID++
 	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.replica.Epoch(), queue: []queuedBatch{b}}
 	v.byID[v.lastID], v.byProducer[pending.key] = pending, pending
@@ -92,24 +92,31 @@ func (t *Table) Verified(id uint64, err error, at Moment, out *Out) {
 	t.verifier.finish(id, err, at, out)
 }
 
+// finish ends a verification, and appends or rejects the batches in its queue. result is nil if the
+// coordinator has confirmed the partition.
 func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
 	t, pending := v.table, v.byID[id]
 	assert.That(pending != nil, "partition: verification finished twice")
 	delete(v.byID, id)
 	delete(v.byProducer, pending.key)
 	p, epoch := pending.key.partition, pending.queue[0].Batch.ProducerEpoch()
+	// A confirmation no longer holds if a marker was appended or the leader epoch has changed meanwhile.
 	valid := result == nil && !pending.stale && p.replica.Epoch() == pending.leaderEpoch
 	if result == nil && !valid {
 		assert.Reached("partition: verification overtaken by a marker or an election")
 	}
 	for _, b := range pending.queue {
+		// The response covers only the batches with the producer epoch that was verified.
 		r, covered := b.slot.request, b.Batch.ProducerEpoch() == epoch
+		// Reject the batch if its request has already ended, as by a timeout, or if its verification has
+		// failed.
 		if r.completed || covered && result != nil {
 			if !r.completed {
 				b.slot.entry.LogStartOffset = -1
 			}
 			t.produces.refuse(p, b, verificationError(result, r.resp.Version), at, out)
 		} else {
+			// Without a valid confirmation, resume starts another verification if the batch still needs one.
 			t.produces.resume(p, b, covered && valid, at, out)
 		}
 		t.produces.unpin(b.slot.use(), out)

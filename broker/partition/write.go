@@ -14,22 +14,27 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// partitionWriter submits appends and acknowledges them to their waiters.
+// partitionWriter submits appends and acknowledges them to their waiters. The replica knows a waiter only by
+// its ticket, an index into waiters, which it returns with the outcome of the append.
+//
+// An append to a leader with followers may have two results: an early one when its batches are readable
+// (written), and the final one when they are synced or have failed (synced).
 type partitionWriter struct {
 	table   *Table
-	waiters []waiter // by ticket
-	free    []replica.Ticket
+	waiters []waiter         // by ticket
+	free    []replica.Ticket // unused indexes of waiters
 }
 
-// A waiter awaits an append: a partition of a Produce request, or a LocalAppend.
+// A waiter awaits an append: a partition of a Produce request, or a coordinator's LocalAppend.
 type waiter struct {
-	slot    produceSlot
+	slot    produceSlot // the partition's place in the Produce response, unless local is set
 	local   bool
-	localID uint64
+	localID uint64 // identifies the LocalAppend
 }
 
 func (w waiter) needsCommit() bool { return w.local || w.slot.request.acks == acksAll }
 
+// register stores a waiter and returns its ticket.
 func (pw *partitionWriter) register(w waiter) replica.Ticket {
 	if n := len(pw.free); n > 0 {
 		ticket := pw.free[n-1]
@@ -44,6 +49,7 @@ func (pw *partitionWriter) register(w waiter) replica.Ticket {
 // or NoTimestamp if the topic keeps the producer's timestamps.
 func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Moment, out *Out) record.Timestamp {
 	t := pw.table
+	// Produce assigns the batch's offsets and leader epoch, in place.
 	_, err := p.replica.Produce(b, to.needsCommit(), pw.register(to))
 	assert.That(err == nil, "partition: append to a replica that is not the leader")
 	w, info := pw.newWrite(p, []record.Batch{b}, storage.Compaction{}, at), producer.Of(b)
@@ -51,10 +57,11 @@ func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Mo
 		w.AppendTime, info.AppendTime = w.Now, w.Now
 	}
 	p.producers.Add(info, at.Now)
+	// The early result is requested only if there are followers to read the batch before it is synced.
 	t.submitUsing(p, job.Append{Write: w, Early: p.replica.Followed()}, to.slot.use(), out)
-	t.markChanged(p)
+	t.markChanged(p) // for the next checkpoint
 	if !to.local {
-		to.slot.pin()
+		to.slot.pin() // keeps the batch's memory until unpinRequest
 	}
 	t.Stats.BatchesIn++
 	t.Stats.BytesIn += int64(len(b))
@@ -65,12 +72,15 @@ func (pw *partitionWriter) append(p *Partition, b record.Batch, to waiter, at Mo
 	return w.AppendTime
 }
 
-// unpinRequest notes that storage no longer uses the batch of a completed append.
+// unpinRequest releases the request memory that a completed append has used. d.pinned has one entry for each
+// outstanding append of a leader, in the order in which they complete. Batches fetched by a follower have
+// none.
 func (pw *partitionWriter) unpinRequest(d *directory, j job.Append, out *Out) {
 	if j.Fetched {
 		return
 	}
 	use := d.pinned[0]
+	// Remove the oldest entry. It has no request if the append was a coordinator's.
 	if d.pinned[0], d.pinned = (batchUse{}), d.pinned[1:]; use.request != nil {
 		pw.table.produces.unpin(use, out)
 	}
@@ -107,6 +117,7 @@ func (pw *partitionWriter) acknowledge(done []replica.Done, out *Out) {
 // written takes the early result of an append, which followers may read before it is
 // synced.
 func (pw *partitionWriter) written(j job.Append, res job.Result, at Moment, out *Out) {
+	// The append belongs to a replica that has been dropped since. Its final result lowers this count.
 	if pw.table.dirs[res.Dir].staleResults[j.Log] > 0 {
 		assert.Reached("partition: early append result for a removed replica")
 		return
@@ -114,7 +125,7 @@ func (pw *partitionWriter) written(j job.Append, res job.Result, at Moment, out 
 	p := pw.table.partition(j.Log)
 	was := p.observe()
 	p.advanceView(res.View)
-	p.replica.Show(j.Batches[len(j.Batches)-1].NextOffset())
+	p.replica.Show(j.Batches[len(j.Batches)-1].NextOffset()) // lets followers fetch up to there
 	pw.table.apply(p, was, &replica.Out{}, at, out)
 }
 
@@ -128,6 +139,7 @@ func (p *Partition) advanceView(v storage.View) {
 
 // synced takes the final result of an append.
 func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *Out) {
+	// Whatever the outcome, the batches no longer wait for the disk, so paused followers may fetch again.
 	if j.Fetched {
 		for _, b := range j.Batches {
 			pw.table.follower.pendingBytes -= int64(len(b))
@@ -145,6 +157,8 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 	case res.Err == nil:
 		p.advanceView(res.View)
 		p.replica.Written(at.Now, &ro)
+	// The append has failed. Rejected rolls back the log end offset and returns it, and the producer state is
+	// truncated to match. On a leader, Rollback also makes new producers retry their first batch.
 	case j.Fetched:
 		p.producers.Cut(p.replica.Rejected(res.Err, at.Now.Add(spaceRetry), &ro))
 	default:
@@ -154,10 +168,11 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 	if res.Err == nil {
 		return
 	}
-	if p.topic.Config.PageCache && !j.PageCache { // the flush that this append stood for is still due
+	// The failed append was to sync the log for flush.messages or flush.ms, so that flush is still due.
+	if p.topic.Config.PageCache && !j.PageCache {
 		pw.table.maintenance.flushAt = at.Now
 	}
-	pw.table.follower.updatePosition(p, at, out)
+	pw.table.follower.updatePosition(p, at, out) // a follower fetches again from the new log end
 	if errors.As(res.Err, new(*storage.DamageError)) {
 		pw.table.markOffline(p, res.Err, at, out)
 	}
@@ -170,7 +185,8 @@ const (
 	maxClockLeadMillis = 60 * 60 * 1000
 )
 
-// appendTime is the time given to what is appended now.
+// appendTime is the time given to what is appended now. m.Cluster is the wall time that the cluster agrees
+// on, or 0 if it is unknown.
 func appendTime(m Moment) record.Timestamp {
 	if m.Wall < m.Cluster-maxClockLagMillis || m.Cluster > 0 && m.Wall > m.Cluster+maxClockLeadMillis {
 		return m.Cluster
@@ -178,15 +194,20 @@ func appendTime(m Moment) record.Timestamp {
 	return m.Wall
 }
 
-// newWrite prepares the append of batches that the replica has just accepted.
-// source is the compaction state of the log that they were copied from.
+// newWrite prepares the append of batches that the replica has just accepted. On a follower, source is the
+// compaction state of the leader's log; on a leader it is zero.
+//
+// newWrite also updates p.rare.copied, the compaction state that the log will have after this append.
 func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	cfg := &p.topic.Config
 	from, to := batches[0].BaseOffset(), p.replica.LogEnd()
 	state := p.view.Compaction()
+	// If earlier appends are in flight, the view does not reflect them yet.
 	if from != p.view.End() && p.rare != nil {
 		state = p.rare.copied
 	}
+	// Extended adds what the log inherits from source; its last argument says that the log was empty. p.rare
+	// is not allocated just to hold the zero state of a log that was never compacted.
 	if state = state.Extended(source, from, to, from == p.replica.LogStart()); p.rare != nil || state != (storage.Compaction{}) {
 		p.extra().copied = state
 	}
@@ -194,8 +215,9 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
 		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: appendTime(at),
 	}
+	// Releases below this feature level cannot read a journal that omits the batches.
 	w.SkipJournal = w.PageCache && pw.table.image.FeatureLevel() >= metadata.LevelCompatibility
-	if pw.table.cleanupEnabled() {
+	if pw.table.cleanupEnabled() { // segment.ms needs the feature level of retention
 		w.SegmentMillis, w.JitterMillis = cleanup.SegmentMillis(cfg), cfg.SegmentJitterMillis
 	}
 	return w
@@ -212,8 +234,9 @@ func (p *Partition) compaction() storage.Compaction {
 	return storage.Compaction{Clean: copied.Clean, Purged: max(state.Purged, copied.Purged), Reach: max(state.Reach, copied.Reach)}
 }
 
-// deferFlush reports whether flush.messages and flush.ms allow records to be
-// acknowledged from the page cache, and schedules their flush.
+// deferFlush reports whether flush.messages and flush.ms allow an append of that many records to be
+// acknowledged from the page cache. If so, it counts them and schedules their flush. If not, the append
+// itself syncs the log, and the count restarts.
 func (pw *partitionWriter) deferFlush(p *Partition, records int64, at Moment) bool {
 	cfg := &p.topic.Config
 	if cfg.FlushMessages == 0 { // a TopicConfig without flush settings

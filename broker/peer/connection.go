@@ -40,6 +40,7 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 			return err
 		}
 	}
+	// Until connect returns, the end of ctx closes the connection, which unblocks the reader and the writer.
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	l.mu.Lock()
 	l.conn, l.armed = conn, clock.Never
@@ -47,6 +48,8 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 	l.armDeadline()
 	l.mu.Unlock()
 
+	// This goroutine reads and another writes. Whichever ends first closes the connection, and so stops the
+	// other.
 	written := make(chan error, 1)
 	go func() {
 		err := l.write(conn)
@@ -58,7 +61,8 @@ func (l *link) connect(ctx context.Context, onUp func()) error {
 	l.mu.Lock()
 	l.conn = nil
 	l.mu.Unlock()
-	l.writable.Signal()
+	l.writable.Signal() // a waiting writer sees that l.conn is nil, and ends
+	// If the read failed only because the writer closed the connection, the writer's error is the cause.
 	if writeErr := <-written; writeErr != nil && errors.Is(err, net.ErrClosed) {
 		return writeErr
 	}
@@ -92,6 +96,8 @@ func (l *link) fill(in *bufio.Reader) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// Clear the deadline that has passed, and set the next. It may have been for a call that has completed
+	// since, so only Expire can tell whether there is a timeout.
 	l.armed = clock.Never
 	l.conn.SetReadDeadline(time.Time{})
 	l.armDeadline()
@@ -109,7 +115,8 @@ func (l *link) decode() (err error) {
 	return l.state.Decode()
 }
 
-// step has the link process a decoded message, and posts the reply or reports the end of the handshake.
+// step has the state machine process what was read. If that completes a response, it posts the reply to the
+// node. If it completes the handshake, it wakes the writer and calls onUp.
 func (l *link) step(onUp func()) error {
 	l.mu.Lock()
 	wasUp := l.state.Up()
@@ -126,7 +133,8 @@ func (l *link) step(onUp func()) error {
 	return err
 }
 
-// take waits for requests to write. It returns none once the reader has ended.
+// take waits for requests to write, and returns them in the memory of its argument. It returns nil once the
+// reader has ended.
 func (l *link) take(requests []transport.Request) []transport.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,6 +151,7 @@ func (l *link) write(conn net.Conn) error {
 	var buf []byte
 	for requests := l.take(nil); requests != nil; requests = l.take(requests) {
 		for i, r := range requests {
+			// Gather encoded requests until the buffer is large enough or this is the last one.
 			if buf = r.AppendTo(buf); len(buf) < writeBatchBytes && i < len(requests)-1 {
 				continue
 			}

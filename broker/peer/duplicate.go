@@ -12,14 +12,15 @@ import (
 // duplicate tracks another process that uses this node's id.
 type duplicate struct {
 	mu       sync.Mutex
-	address  string // empty if there is none
-	reporter metadata.NodeID
-	loggedAt time.Time
+	address  string          // of the other process; empty if there is none
+	reporter metadata.NodeID // the peer that reported it
+	loggedAt time.Time       // when it was last logged
 }
 
-// watchDuplicate checks whether the peer's handshake reported another process with this node's id. If so,
-// it repeats the handshake on a new connection every TwinBackoff until the reports end. The first report is
-// not logged: it is usually about this node's previous process.
+// watchDuplicate checks whether the peer's handshake reported another process with this node's id. If so, it
+// repeats the handshake on a new connection every TwinBackoff until the reports end. The first report is not
+// logged: it is usually about this node's previous process. The caller must call stop when the connection
+// ends.
 func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	address := l.state.Duplicate()
 	if address == "" {
@@ -45,8 +46,8 @@ func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	}
 }
 
-// set records the duplicate's address that the peer of l reported. An empty address clears the record only
-// if the same peer made it.
+// set records the duplicate's address that the peer of l reported. An empty address clears the record only if
+// the same peer made it. A duplicate is logged at most once per logRepeatInterval.
 func (d *duplicate) set(l *link, address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -45,6 +45,8 @@ func newLink(c *Carrier, to wire.Peer, kind wire.Link) *link {
 	return l
 }
 
+// call queues a request for the writer. If the link is down or full, it posts the failure to the node
+// instead.
 func (l *link) call(id broker.CallID, req kmsg.Request) {
 	l.mu.Lock()
 	failed := l.state.Call(id, req, l.c.now())
@@ -57,12 +59,12 @@ func (l *link) call(id broker.CallID, req kmsg.Request) {
 	}
 }
 
-// armDeadline makes the read return no later than the link's deadline. The
-// caller holds mu.
+// armDeadline moves the socket's read deadline earlier, to the state machine's next timeout, so that the
+// reader wakes to check it. The caller holds mu.
 func (l *link) armDeadline() {
 	if at := l.state.Deadline(); l.conn != nil && at < l.armed {
 		l.armed = at
-		l.conn.SetReadDeadline(l.c.start.Add(time.Duration(at))) // the read reports a failure
+		l.conn.SetReadDeadline(l.c.start.Add(time.Duration(at))) // if this fails, so does the read
 	}
 }
 
@@ -74,20 +76,25 @@ func (l *link) connected() bool {
 
 // run keeps the link connected until ctx ends.
 func (l *link) run(ctx context.Context) {
+	// The end of ctx must wake awaitBackoff.
 	defer context.AfterFunc(ctx, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.writable.Signal()
 	})()
-	defer l.disconnect(transport.ErrClosed, false) // calls may await the first dial
+	// When run returns, fail any calls that still wait for the first dial.
+	defer l.disconnect(transport.ErrClosed, false)
 	for l.awaitBackoff(ctx) {
 		stopWatching := func() {}
 		err := l.connect(ctx, func() {
+			// The handshake has succeeded, so the next failure is logged afresh. Of the links to one peer,
+			// only the control link logs and watches for a duplicate node id.
 			if l.failure = ""; l.kind == wire.LinkControl {
 				l.c.log.Info("connected to peer", slog.Int("peer", int(l.to.ID)), slog.String("address", l.to.String()))
 				stopWatching = l.watchDuplicate(ctx)
 			}
 		})
+		// These errors come from the peer's machine, and mean that its process has probably ended.
 		reset := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 		if ctx.Err() == nil {
 			l.report(err, l.connected())
@@ -97,6 +104,8 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
+// disconnect fails the outstanding calls and schedules the next dial. With reset, it may also tell the node
+// that the peer is down.
 func (l *link) disconnect(cause error, reset bool) {
 	l.mu.Lock()
 	events := l.state.Disconnect(l.c.now(), cause, reset)
@@ -110,6 +119,7 @@ func (l *link) disconnect(cause error, reset bool) {
 func (l *link) awaitBackoff(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		l.mu.Lock()
+		// A link that connects on demand has no time to dial until its first call.
 		for l.state.Deadline() == clock.Never && ctx.Err() == nil {
 			l.writable.Wait()
 		}
@@ -131,7 +141,8 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// report logs why a connection or an attempt ended.
+// report logs why a connection or an attempt ended. wasUp says that the handshake had completed. Attempts
+// that keep failing with the same error are logged once per logRepeatInterval.
 func (l *link) report(err error, wasUp bool) {
 	log := l.c.log.With(slog.Int("peer", int(l.to.ID)), slog.String("link", l.kind.String()), slog.String("address", l.to.String()), slog.Any("err", err))
 	if op := (*net.OpError)(nil); errors.As(err, &op) && op.Err != nil {

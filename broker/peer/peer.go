@@ -118,7 +118,7 @@ func (c *Carrier) find(to metadata.NodeID, kind wire.Link) *link {
 	return nil
 }
 
-// Connected reports whether the links to a node are up.
+// Connected reports whether the permanent links to a node are up. Those that connect on demand do not count.
 func (c *Carrier) Connected(to metadata.NodeID) bool {
 	for i := range wire.Links {
 		l := c.find(to, wire.Link(i))

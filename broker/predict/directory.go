@@ -17,7 +17,7 @@ type directory struct {
 	disk  diskDetector
 }
 
-// dirKey abbreviates a directory id, which is random.
+// dirKey abbreviates a directory id, which is random. It is below maxValue, so that it can be saved.
 type dirKey int64
 
 // dirsOf returns the directories of a sample. A node's only one is described by Sample.Disk.
@@ -31,8 +31,9 @@ func dirsOf(s *telemetry.Sample) []telemetry.Dir {
 	}}
 }
 
-// matchDirs gives p.dirs the order of dirs, which may have changed in a restart. It forgets
-// the directories that are offline or gone, and so ends their warnings.
+// matchDirs gives p.dirs the order of dirs, which may have changed in a restart. The first directory keeps
+// its place, and the others are matched by key. It forgets the state of those that are offline or gone, and
+// so ends their warnings.
 func (p *Predictor) matchDirs(dirs []telemetry.Dir) {
 	known := p.dirs[1:]
 	p.dirs = append(make([]directory, 0, len(dirs)), p.dirs[0])

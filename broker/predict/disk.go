@@ -13,8 +13,8 @@ import (
 // Source: Lu et al., "Perseus", FAST 2023.
 type diskDetector struct {
 	latency      latencyTracker
-	bytes        int64 // cumulative
-	peersPercent int64
+	bytes        int64 // cumulative bytes appended, at the end of the last window
+	peersPercent int64 // the peers' median latency in percent of their baselines, or 0
 	trigger      Trigger
 	// trigger fires on a lasting slowdown. slow fires on a large one after only slowHold windows.
 	slow Trigger
@@ -29,8 +29,9 @@ const (
 	slowHold = 4
 )
 
-// observe returns the window's score: the commit latency in percent of its baseline, less the slowdown that
-// the peers share.
+// observe updates both triggers and returns the window's score: the commit latency in percent of its
+// baseline, divided by the slowdown that the peers share. It returns NoScore if the window gave no
+// measurement.
 func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t Threshold, slowLevel int64) int64 {
 	score, load := int64(NoScore), w.perSecond(disk.AppendBytes-d.bytes)
 	d.bytes = disk.AppendBytes
@@ -49,6 +50,7 @@ func (d *diskDetector) observe(w window, disk *telemetry.Dir, peers []Summary, t
 	return score
 }
 
+// describeLatency returns the disk's forecast, or none if it has neither a measurement nor a warning.
 func (d *directory) describeLatency(node metadata.NodeID) []Forecast {
 	if d.disk.latency.percent == 0 && !d.disk.trigger.firing {
 		return nil
@@ -64,6 +66,7 @@ func (d *directory) latencyForecast(node metadata.NodeID, t *Trigger) Forecast {
 		NextStep: fmt.Sprintf("check the device, its I/O limits and other processes that use it; before replacing it, run `pawl cluster drain %d`", node),
 		Evidence: latency.evidence(d.disk.peersPercent),
 	}
+	// The trigger still fires, but the latest window was normal.
 	if t.recovering && latency.percent <= abnormalPercent {
 		f.recovered("a disk was slow", d.diskName(node)+" has recovered from a slowdown")
 	}

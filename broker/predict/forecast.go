@@ -78,6 +78,7 @@ func etaMillis(windows int64, window time.Duration) int64 {
 	return windows * window.Milliseconds()
 }
 
+// formatWindows formats a number of windows as a duration, rounded up to whole seconds.
 func formatWindows(windows int64, window time.Duration) string {
 	switch seconds := (windows*window.Milliseconds() + 999) / 1000; {
 	case seconds < 120:
@@ -85,7 +86,7 @@ func formatWindows(windows int64, window time.Duration) string {
 	case seconds < 120*60:
 		return fmt.Sprintf("%d min", seconds/60)
 	case seconds < 48*3600:
-		return formatHundredths(seconds/36) + " h"
+		return formatHundredths(seconds/36) + " h" // 36 s is a hundredth of an hour
 	default:
 		return fmt.Sprintf("%d days", seconds/(24*3600))
 	}

@@ -29,13 +29,15 @@ func (d *incidentDetector) add() {
 	d.recent, d.longTerm = min(d.recent+incident, maxValue), min(d.longTerm+incident, maxValue)
 }
 
-// usual returns the value of recent that the older incidents would explain.
+// usual returns the value of recent that the older incidents would explain. At a steady rate, each count
+// settles at the rate times its time constant. So longTerm-recent, which leaves out a current burst, is the
+// rate times the difference of the two constants.
 func (d *incidentDetector) usual() int64 {
 	return mulDiv(max(d.longTerm-d.recent, 0), recentMemory, baselineMemory-recentMemory)
 }
 
-// observe decays the counts by one window and returns the score: the recent incidents beyond twice the
-// usual number, in hundredths.
+// observe returns the window's score: the recent incidents beyond twice the usual number, in hundredths. It
+// passes the score to the trigger, and decays the counts by one window.
 func (d *incidentDetector) observe(t Threshold) int64 {
 	score := mulDiv(max(d.recent-2*d.usual(), 0), 100, incident)
 	d.recent -= d.recent / recentMemory
@@ -44,6 +46,8 @@ func (d *incidentDetector) observe(t Threshold) int64 {
 	return score
 }
 
+// describe returns the forecast for IOErrors or Restarts. There is none once the recent count has decayed
+// below half an incident, unless the trigger still fires.
 func (d *incidentDetector) describe(kind Kind, node metadata.NodeID, window time.Duration) []Forecast {
 	if d.recent < incident/2 && !d.trigger.firing {
 		return nil

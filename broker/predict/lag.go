@@ -17,13 +17,13 @@ const (
 	maxGroupForecasts = 50
 )
 
-// lagForecaster forecasts when a group's lag exceeds what retention keeps. A round is one call of observe,
-// and an eta is a number of windows.
+// lagForecaster forecasts when a consumer group's lag exceeds what retention keeps. A round is one call of
+// observe, and so one window. An eta is the number of windows until a loss, or Never.
 type lagForecaster struct {
 	positions map[positionKey]*position
 	groups    map[string]*groupRisk // those with a forecast loss or an active trigger
 	round     int64
-	firing    bool
+	firing    bool // the trigger of any group fires
 }
 
 type positionKey struct {
@@ -33,12 +33,13 @@ type positionKey struct {
 
 // position is the progress of a group in one partition.
 type position struct {
-	committed, end     int64
-	consumed, produced rate
+	committed, end     int64 // the committed offset and the high watermark
+	consumed, produced rate  // in records per window
 	round              int64 // in which it was last seen
 }
 
-// groupRisk describes the partition in which a group loses records first.
+// groupRisk describes the partition in which a group loses records first. logStart and position are copies
+// from the round in which the loss was last forecast.
 type groupRisk struct {
 	trigger   Trigger
 	round     int64 // in which a loss was last forecast
@@ -59,7 +60,9 @@ func (pos *position) lost(logStart int64) int64 {
 }
 
 // observe takes the committed offsets of a window and returns the windows until the first loss, or Never.
+// s.Partitions must be sorted by topic and index.
 func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit, t Threshold) int64 {
+	// Begin the next round. The first one allocates the maps.
 	if f.round++; f.positions == nil {
 		f.positions, f.groups = map[positionKey]*position{}, map[string]*groupRisk{}
 	}
@@ -71,15 +74,17 @@ func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit,
 			f.track(w, c, &s.Partitions[i])
 		}
 	}
+	// Forget the positions that have not been seen for warmup rounds.
 	maps.DeleteFunc(f.positions, func(_ positionKey, p *position) bool { return f.round-p.round > warmup })
 
 	soonest := int64(Never)
 	f.firing = false
 	for name, g := range f.groups { //pawl:unordered groups are independent, and min and or commute
-		if g.round != f.round {
+		if g.round != f.round { // track has forecast no loss in this round
 			g.eta = Never
 		}
-		if g.eta == 0 && g.position.lost(g.logStart) > 0 { // a loss that has happened needs no confirmation
+		// A loss that has happened needs no confirmation: a full count makes the trigger fire at once.
+		if g.eta == 0 && g.position.lost(g.logStart) > 0 {
 			g.trigger.count = t.Hold
 		}
 		f.firing, soonest = g.trigger.Observe(g.eta, t) || f.firing, min(soonest, g.eta)
@@ -93,18 +98,21 @@ func (f *lagForecaster) observe(w window, s *telemetry.Sample, commits []Commit,
 // track updates a group's rates in one partition, and records the partition as the group's risk if it is
 // the first to lose records.
 func (f *lagForecaster) track(w window, c Commit, p *telemetry.Partition) {
+	// Only the leader forecasts, and only for a partition that has a retention limit.
 	if !p.Leader || p.RetentionMillis < 0 && p.RetentionBytes < 0 {
 		return
 	}
 	key := positionKey{c.Group, keyOf(p)}
 	pos := f.positions[key]
 	if pos == nil {
+		// Tracking begins when the group first lags, if there is room.
 		if len(f.positions) == maxPositions || c.Offset >= p.HighWatermark {
 			return
 		}
 		pos = &position{}
 		f.positions[key] = pos
 	} else if pos.round == f.round-1 && c.Offset >= pos.committed && p.HighWatermark >= pos.end {
+		// The position is from the previous round and no offset has moved back, so the differences are rates.
 		pos.consumed.observe(w.perWindow(min(c.Offset, p.HighWatermark) - pos.committed))
 		pos.produced.observe(w.perWindow(p.HighWatermark - pos.end))
 	}
@@ -113,6 +121,8 @@ func (f *lagForecaster) track(w window, c Commit, p *telemetry.Partition) {
 
 	eta := pos.timeToLoss(w, p)
 	lost := pos.lost(p.LogStart)
+	// Unread records are gone and the group has not advanced. That is a loss, even before the rates are
+	// known.
 	if stalled && lost > 0 {
 		eta = 0
 	}
@@ -124,31 +134,37 @@ func (f *lagForecaster) track(w window, c Commit, p *telemetry.Partition) {
 		g = &groupRisk{}
 		f.groups[c.Group] = g
 	}
+	// Keep the group's worst partition of this round: the earliest loss or, among current losses, the
+	// largest.
 	if g.round != f.round || eta < g.eta || eta == 0 && lost > g.position.lost(g.logStart) {
 		*g = groupRisk{trigger: g.trigger, round: f.round, eta: eta, topic: p.Topic, partition: p.Index, logStart: p.LogStart, position: *pos}
 	}
 }
 
-// timeToLoss returns the windows until an unread record becomes eligible for deletion.
+// timeToLoss returns the windows until an unread record becomes eligible for deletion, or Never. It projects
+// the lag and the number of retained records, and finds when the lag is the larger.
 func (pos *position) timeToLoss(w window, p *telemetry.Partition) int64 {
 	lag, records := pos.end-pos.committed, pos.end-p.LogStart
-	// A lag of one may be a transaction marker. A group that reads its lag within a
-	// window is keeping up, however short the retention.
+	// There is no forecast for a lag of one, which may be a transaction marker, for an empty log, or before
+	// the rates have warmed up. Nor is there one for a group that has lost nothing and reads its lag within a
+	// window: it is keeping up, however short the retention. Rates are in fixed point, where unit is 1.
 	if lag <= 1 || records <= 0 || pos.consumed.count < warmup || lag <= min(pos.consumed.fast/unit, records) {
 		return Never
 	}
-	if lag > records {
+	if lag > records { // the committed offset is below the log start offset
 		return 0
 	}
 	m := newLogModel(w, p, records, pos.produced.slow)
 	if p.RetentionBytes >= 0 && p.SizeBytes > 0 {
+		// Convert retention.bytes to records, at their mean size in the log.
 		m.maxSize = mulDiv(p.RetentionBytes, records, p.SizeBytes)
 	}
-	// The lag grows as it does now, but no faster than the log usually does.
+	// The lag grows as it does now (the fast averages), but no faster than the log usually does (m.rate).
 	growth := min(pos.produced.fast-pos.consumed.fast, m.rate)
 	return firstWindow(func(t int64) bool { return lag+mulDiv(growth, t, unit) > m.sizeAt(t) })
 }
 
+// describe returns the forecasts of the groups with the earliest losses.
 func (f *lagForecaster) describe(window time.Duration) (forecasts []Forecast) {
 	names := slices.Sorted(maps.Keys(f.groups))
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(f.groups[a].eta, f.groups[b].eta) })
@@ -167,6 +183,8 @@ func (f *lagForecaster) describe(window time.Duration) (forecasts []Forecast) {
 				{"consumed", formatHundredths(perSecond(mulDiv(pos.consumed.fast, 100, 1), window)) + " records/s"},
 			},
 		}
+		// Reword the forecast if the loss is not in the future: it is happening (eta 0), or the risk has
+		// passed while the trigger is still counting down.
 		switch lost := pos.lost(g.logStart); {
 		case g.eta == 0 && lost > 0:
 			forecast.Headline = "a group has lost unread records"

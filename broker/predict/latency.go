@@ -19,9 +19,10 @@ const (
 	maxStale = 5
 )
 
-// baseline is the usual latency of a disk or link as a function of its throughput.
+// baseline is the usual latency of a disk or link in each throughput class. A class is warming up until it
+// has warmup windows.
 type baseline [loadClasses]struct {
-	micros int64 // fixed point
+	micros int64 // mean latency, in fixed point: multiplied by unit
 	count  int64 // of windows, up to baselineMemory
 }
 
@@ -37,6 +38,8 @@ func (b *baseline) expected(class int) (micros int64) {
 		return max(b[class].micros/unit, floorMicros)
 	}
 	for i, other := range b {
+		// A higher class bounds this one by its latency, and a lower class by its latency doubled for each
+		// step between them. The result is the lowest bound from a class that has warmed up.
 		bound := mulDiv(max(other.micros/unit, floorMicros), 1<<max(class-i, 0), 1)
 		if other.count >= warmup && (micros == 0 || bound < micros) {
 			micros = bound
@@ -48,6 +51,8 @@ func (b *baseline) expected(class int) (micros int64) {
 // learn adds a window's mean latency to the baseline of its throughput class.
 func (b *baseline) learn(class int, micros int64) {
 	c, expected := &b[class], b.expected(class)
+	// An abnormal window must not distort the baseline. It raises an established class by only 1/creep, and
+	// counts as the expected latency in a class that is warming up.
 	if expected > 0 && mulDiv(micros, 100, expected) > abnormalPercent {
 		if c.count >= warmup {
 			c.micros = min(c.micros+mulDiv(expected, unit, creep), maxValue)
@@ -55,6 +60,8 @@ func (b *baseline) learn(class int, micros int64) {
 		}
 		micros = expected
 	}
+	// This is the plain mean until count reaches baselineMemory, and an exponential moving average from then
+	// on.
 	c.count = min(c.count+1, baselineMemory)
 	c.micros += (mulDiv(micros, unit, 1) - c.micros) / c.count
 }
@@ -64,7 +71,7 @@ type latencyTracker struct {
 	baseline         baseline
 	count, sumMicros int64 // cumulative
 
-	// The latest measurement. percent is 0 until there is a baseline.
+	// The latest measurement. percent is micros in percent of expectedMicros, or 0 until there is a baseline.
 	micros, expectedMicros, percent, bytesPerSecond int64
 	stale                                           int64 // windows since then
 }
@@ -74,6 +81,7 @@ type latencyTracker struct {
 func (t *latencyTracker) observe(w window, count, sumMicros, bytesPerSecond int64) bool {
 	n, sum := count-t.count, sumMicros-t.sumMicros
 	t.count, t.sumMicros = count, sumMicros
+	// The counters have no previous value, nothing was measured, or they were reset.
 	if w.first || n <= 0 || sum < 0 {
 		t.stale++
 		return false
@@ -87,6 +95,7 @@ func (t *latencyTracker) observe(w window, count, sumMicros, bytesPerSecond int6
 	return t.percent > 0
 }
 
+// recentPercent returns percent, or 0 if the measurement is too old.
 func (t *latencyTracker) recentPercent() int64 {
 	if t.stale > maxStale {
 		return 0
@@ -94,7 +103,8 @@ func (t *latencyTracker) recentPercent() int64 {
 	return t.percent
 }
 
-// discount removes the part of a slowdown that the peers share.
+// discount divides a slowdown by the one that the peers share. Both are in percent. Peers that are faster
+// than usual, or unknown (0), leave it unchanged.
 func discount(percent, peersPercent int64) int64 { return mulDiv(percent, 100, max(peersPercent, 100)) }
 
 func (t *latencyTracker) evidence(peersPercent int64) []Evidence {

@@ -15,8 +15,8 @@ const maxLinks = 128
 // network is not. Both ends measure a link, and one reports it. A percent is a link's latency relative to
 // its baseline.
 type linkDetector struct {
-	links []*link // by peer
-	bytes int64   // cumulative
+	links []*link // sorted by peer
+	bytes int64   // cumulative client and replication traffic of the node
 
 	best         int64 // the lowest percent of the node's links
 	peersPercent int64 // the median of every node's best
@@ -31,7 +31,8 @@ type link struct {
 	latencyTracker
 }
 
-// link returns the state of the link to a peer, or nil if there are too many.
+// link returns the state of the link to a peer, and adds it if it is new. It returns nil if there are too
+// many.
 func (d *linkDetector) link(peer metadata.NodeID) *link {
 	i, found := slices.BinarySearchFunc(d.links, peer, func(l *link, peer metadata.NodeID) int { return cmp.Compare(l.peer, peer) })
 	if !found {
@@ -43,7 +44,8 @@ func (d *linkDetector) link(peer metadata.NodeID) *link {
 	return d.links[i]
 }
 
-// measure updates every link and returns those that were measured in this window.
+// measure updates every link and d.best, and appends to measured the links that were measured in this window.
+// All links use the node's total traffic as their load.
 func (d *linkDetector) measure(w window, in Input, measured []*link) []*link {
 	s := in.Sample
 	bytes := s.Traffic.BytesIn + s.Traffic.BytesOut + s.Replicas.ReplicatedBytesIn + s.Replicas.ReplicatedBytesOut
@@ -55,17 +57,23 @@ func (d *linkDetector) measure(w window, in Input, measured []*link) []*link {
 		}
 	}
 	for _, l := range d.links {
+		// stale counts the windows without a measurement. l.observe has counted this one for the peers in
+		// in.Pings.
 		if !slices.ContainsFunc(in.Pings, func(p Ping) bool { return p.Node == l.peer }) {
 			l.stale++
 		}
 		if percent := l.recentPercent(); percent > 0 {
-			d.best = min(cmp.Or(d.best, percent), percent)
+			d.best = min(cmp.Or(d.best, percent), percent) // 0 means none so far
 		}
 	}
+	// Forget a peer that has been gone for as long as a baseline remembers.
 	d.links = slices.DeleteFunc(d.links, func(l *link) bool { return l.stale > baselineMemory })
 	return measured
 }
 
+// observe updates both triggers and returns the window's score: the percent of the slowest link that this
+// node reports, divided by the slowdown of the whole network. The score is 0 if the peers report all measured
+// links, and NoScore if none was measured.
 func (d *linkDetector) observe(w window, self metadata.NodeID, in Input, t Threshold) int64 {
 	measured := d.measure(w, in, make([]*link, 0, 8))
 	worst, best := int64(NoScore), int64(NoScore)
@@ -77,6 +85,7 @@ func (d *linkDetector) observe(w window, self metadata.NodeID, in Input, t Thres
 			worst, d.worst = score, l
 		}
 	}
+	// With a single link, there is no telling whether this node or its peer is slow.
 	if len(measured) > 1 {
 		best = discount(d.best, d.peersPercent)
 	}
@@ -105,17 +114,20 @@ func (d *linkDetector) networkPercent(peers []Summary) int64 {
 func (d *linkDetector) reports(self, peer metadata.NodeID, peers []Summary) bool {
 	i := slices.IndexFunc(peers, func(s Summary) bool { return s.Node == peer })
 	if i < 0 || peers[i].BestLink <= 0 {
-		return true
+		return true // the peer has no recent measurement
 	}
+	// One end is clearly slower if the percent of its best link is over 1.5 times that of the other's.
 	const clearly = 150
 	theirs := peers[i].BestLink
 	return discount(d.best, theirs) > clearly || self < peer && discount(theirs, d.best) <= clearly
 }
 
+// describe returns the forecast for the slowest link that this node reports, if there is one.
 func (d *linkDetector) describe(node metadata.NodeID) []Forecast {
 	if d.worst == nil && !d.anyLink.firing {
 		return nil
 	}
+	// After a restart the trigger may be firing before any link has been measured.
 	l, subject := &link{}, fmt.Sprintf("a link of node %d", node)
 	if d.worst != nil {
 		l, subject = d.worst, fmt.Sprintf("the link from node %d to node %d", node, d.worst.peer)

@@ -42,18 +42,19 @@ type Commit struct {
 	Offset       int64
 }
 
-// Summary is what other nodes compare themselves with. Each value is a latency in percent
-// of the node's baseline at the same load, or 0 if there is no recent measurement.
+// Summary is what other nodes compare themselves with. Each value is a latency in percent of the node's
+// baseline at the same load, or 0 if there is no recent measurement. The baseline is the usual latency, which
+// each node learns from its own history.
 type Summary struct {
 	Node     metadata.NodeID `json:"node"`
-	Disk     int64           `json:"disk,omitempty"`
-	BestLink int64           `json:"best_link,omitempty"`
+	Disk     int64           `json:"disk,omitempty"`      // the median of its data directories
+	BestLink int64           `json:"best_link,omitempty"` // the lowest of its links
 }
 
 // Predictor runs all detectors of one node.
 type Predictor struct {
 	cfg      Config
-	started  bool
+	started  bool          // Observe has ended a window
 	observed time.Duration // uptime at the start of the current window
 
 	dirs     []directory // at least one; as in Sample.Dirs after the first Observe
@@ -63,8 +64,8 @@ type Predictor struct {
 	ioErrors incidentDetector
 	crashes  incidentDetector
 
-	slowLevel  int64
-	errorCount int64
+	slowLevel  int64         // the score from which SlowDisk reports a disk
+	errorCount int64         // cumulative I/O and corruption errors at the end of the last window
 	burstEnd   time.Duration // uptime from which an I/O error is a new incident
 	scores     Scores
 }
@@ -101,7 +102,8 @@ func (p *Predictor) SetFullDirs(s *telemetry.Sample) (changed bool) {
 	return changed
 }
 
-// Due reports whether a window has ended. It tolerates jitter in the caller's timer.
+// Due reports whether a window has ended. It tolerates jitter in the caller's timer. A window may be up to
+// 1/32 short.
 func (p *Predictor) Due(uptime time.Duration) bool {
 	return !p.started || uptime-p.observed >= p.cfg.Window-p.cfg.Window/32
 }
@@ -115,6 +117,7 @@ func (p *Predictor) Observe(in Input) {
 	w := window{nominal: p.cfg.Window, elapsed: max(s.Uptime-p.observed, 1), wallMillis: s.WallMillis, first: !p.started}
 	p.started, p.observed = true, s.Uptime
 
+	// New errors are one incident, together with all that follow within errorBurst windows.
 	errorCount := s.Disk.IOErrors + s.Disk.CorruptionErrors
 	if errorCount > p.errorCount && s.Uptime >= p.burstEnd {
 		p.burstEnd = s.Uptime + errorBurst*p.cfg.Window
@@ -125,6 +128,7 @@ func (p *Predictor) Observe(in Input) {
 	p.matchDirs(dirs)
 	p.scores[DiskFull] = p.space.observe(w, s.Partitions, dirs, p.dirs, t[DiskFull])
 	p.scores[RetentionLoss] = p.lag.observe(w, s, in.Commits, t[RetentionLoss])
+	// The score is that of the slowest directory that is online.
 	p.scores[SlowDisk] = NoScore
 	for i := range dirs {
 		if dirs[i].Failure == "" {

@@ -19,7 +19,7 @@ func mulDiv(a, b, c int64) int64 {
 		return -mulDiv(-max(a, -maxValue), b, c)
 	}
 	hi, lo := bits.Mul64(uint64(a), uint64(b))
-	if hi >= uint64(c) {
+	if hi >= uint64(c) { // the quotient would not fit in 64 bits
 		return maxValue
 	}
 	quotient, _ := bits.Div64(hi, lo, uint64(c))
@@ -37,9 +37,9 @@ func lowerMedian(values []int64) int64 {
 
 // window is the time between two observations.
 type window struct {
-	nominal, elapsed time.Duration
-	wallMillis       int64 // at its end
-	first            bool  // of this process, so counters have no previous value
+	nominal, elapsed time.Duration // the configured length and the actual one
+	wallMillis       int64         // at its end
+	first            bool          // of this process, so counters have no previous value
 }
 
 // perWindow converts the increase of a counter to a fixed-point rate per nominal window.
@@ -68,7 +68,9 @@ const (
 	warmup     = 10
 )
 
-// rate has two exponential moving averages of a fixed-point rate per window.
+// rate has two exponential moving averages of a fixed-point rate per window, with the time constants
+// fastMemory and slowMemory. count is the number of observations, up to slowMemory. Until it reaches an
+// average's time constant, that average is the plain mean.
 type rate struct{ fast, slow, count int64 }
 
 func (r *rate) observe(value int64) {
@@ -77,8 +79,8 @@ func (r *rate) observe(value int64) {
 	r.slow += (value - r.slow) / r.count
 }
 
-// sustained returns the rate to extrapolate: the slow average, unless the fast one shows
-// that a burst has ended. It is never negative.
+// sustained returns the rate to extrapolate: the slow average, but at most twice the fast one, which falls
+// sooner when a burst has ended. It is 0 during the warmup, and never negative.
 func (r *rate) sustained() int64 {
 	if r.count < warmup {
 		return 0
@@ -98,6 +100,7 @@ type steadyRate struct {
 
 func (r *steadyRate) observe(value int64) {
 	r.rate.observe(value)
+	// When the current block is full, its mean replaces the oldest block.
 	if r.partial.observe(value); r.partial.count == blockWindows {
 		r.blocks, r.partial = [...]int64{r.blocks[1], r.blocks[2], r.partial.slow}, rate{}
 	}
@@ -105,6 +108,6 @@ func (r *steadyRate) observe(value int64) {
 
 // sustained caps the rate at twice the median of the last three blocks, which ignores a step in one.
 func (r *steadyRate) sustained() int64 {
-	blocks := r.blocks
+	blocks := r.blocks // a copy, because lowerMedian sorts
 	return max(0, min(r.rate.sustained(), 2*lowerMedian(blocks[:])))
 }

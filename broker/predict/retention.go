@@ -13,13 +13,13 @@ const (
 	Never = 1 << 40
 )
 
-// logModel projects the size of a log under retention, in bytes or records.
+// logModel projects the size of a log under retention. Sizes are either all in bytes or all in records.
 type logModel struct {
 	size                 int64
-	rate                 int64         // fixed point, per window
-	oldestAge, newestAge int64         // in windows
-	maxAge, maxSize      int64         // negative if unlimited
-	history              *writeHistory // may be nil
+	rate                 int64         // growth per window, in fixed point
+	oldestAge, newestAge int64         // of the log's records, in windows
+	maxAge, maxSize      int64         // the retention limits; negative if unlimited
+	history              *writeHistory // of all the node's logs with a time limit; may be nil
 }
 
 // newLogModel returns a model without a size limit.
@@ -35,12 +35,13 @@ func newLogModel(w window, p *telemetry.Partition, size, rate int64) logModel {
 	return m
 }
 
-// sizeAt returns the size after t windows.
+// sizeAt returns the size after t windows: the present records that will not have expired, plus the new ones,
+// within the size limit.
 func (m *logModel) sizeAt(t int64) int64 {
 	kept, growing := m.size, t
 	if m.maxAge >= 0 {
 		kept -= m.olderThan(m.maxAge - t)
-		growing = min(t, m.maxAge)
+		growing = min(t, m.maxAge) // after that, new records expire as fast as they arrive
 	}
 	size := kept + mulDiv(m.rate, growing, unit)
 	if m.maxSize >= 0 {
@@ -58,6 +59,7 @@ func (m *logModel) olderThan(age int64) int64 {
 	case age < m.newestAge:
 		return m.size
 	case m.history.covers(m.oldestAge):
+		// Of all that the node wrote during this log's span of ages, take the share that is older than age.
 		before := m.history.totalAt(m.oldestAge)
 		if all := m.history.totalAt(m.newestAge) - before; all > 0 {
 			return mulDiv(m.size, min(max(m.history.totalAt(age)-before, 0), all), all)
@@ -66,8 +68,9 @@ func (m *logModel) olderThan(age int64) int64 {
 	return mulDiv(m.size, m.oldestAge-age, m.oldestAge-m.newestAge+1)
 }
 
-// firstWindow returns when a condition first holds, or Never. The condition need not
-// last, so the search probes at growing distances before it bisects.
+// firstWindow returns the first number of windows from now at which a condition holds, or Never. The
+// condition need not last, so the search probes at doubling distances, and bisects the first interval at
+// whose end it holds.
 func firstWindow(holds func(t int64) bool) int64 {
 	for from, to := int64(0), int64(8); from <= horizon; from, to = to+1, min(2*to, horizon) {
 		if holds(to) {

@@ -9,14 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// spaceForecaster forecasts when each data directory reaches its reserve. It projects each log
-// under its retention limits. Compacted logs and all other files follow their net growth.
+// spaceForecaster forecasts when the free space of each data directory falls to the disk reserve, where
+// writes stop. It projects each tracked log under its retention limits. Compacted and nearly empty logs are
+// not tracked: together with all other files, they are projected at their net growth.
 //
-// The rates of the logs and the write history belong to the node, so they stay valid when a
-// replica moves to another directory.
+// The rates of the logs and the write history belong to the node, so they stay valid when a replica moves to
+// another directory.
 type spaceForecaster struct {
 	logs    map[logKey]*logRate
-	round   int64
+	round   int64 // counts the calls of measureLogs
 	history writeHistory
 	moving  bool // a replica was moving between directories at the end of the last window
 }
@@ -33,17 +34,19 @@ type dirSpace struct {
 	replicas, futureReplicas int
 
 	// The latest forecast.
-	eta, usableBytes, writeRate int64
+	eta, usableBytes, writeRate int64 // windows until full; free bytes above the reserve; of the tracked logs
 	growthBytes                 int64 // over span
-	wasFull                     bool
+	wasFull                     bool  // full at the time of the forecast
 	fastestTopic                string
 }
 
 // dirLogs is the tracked logs of a directory in one window.
 type dirLogs struct {
 	models          []logModel
-	size, writeRate int64
+	size, writeRate int64 // sums over models
 
+	// The topic of the last log added and the fastest growing one so far, each with the bytes that it will
+	// gain in slowMemory windows.
 	topic, fastestTopic     string
 	topicGrowth, mostGrowth int64
 }
@@ -66,13 +69,16 @@ func keyOf(p *telemetry.Partition) logKey {
 	return logKey((binary.BigEndian.Uint64(p.TopicID[8:]) ^ uint64(p.Index)<<32) % maxValue)
 }
 
+// logRate is the rate at which a log is written, in bytes per window.
 type logRate struct {
 	rate
-	appendedBytes int64
+	appendedBytes int64 // cumulative
 	round         int64 // in which the log was last seen; 0 if it was restored
 }
 
-// observe returns the score of the directory that fills first. dirs and states correspond.
+// observe updates the forecast and the trigger of each directory; states[i] is the state of dirs[i]. It
+// returns the windows until the first of them is full, which may be Never. It returns NoScore if no
+// directory's space is known, which a TotalBytes of 0 indicates.
 func (f *spaceForecaster) observe(w window, partitions []telemetry.Partition, dirs []telemetry.Dir, states []directory, t Threshold) int64 {
 	var logs []dirLogs
 	if slices.ContainsFunc(dirs, func(d telemetry.Dir) bool { return d.TotalBytes > 0 }) {
@@ -108,7 +114,7 @@ func (d *dirSpace) span() int64 { return max(min(d.eta, horizon), 1) }
 // minTrackedBytes keeps nearly empty logs from costing memory. They count as other files.
 const minTrackedBytes = 256
 
-// measureLogs returns the logs of each directory.
+// measureLogs updates the write rates and the write history, and returns the tracked logs of each directory.
 func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition, dirs int) []dirLogs {
 	f.round++
 	logs, written := make([]dirLogs, dirs), int64(0)
@@ -119,13 +125,16 @@ func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition
 		}
 		rate, bytes := f.appended(w, p)
 		m := diskModel(w, p, rate)
+		// Every model uses the history, but only the logs with a time limit add to it.
 		if m.history = &f.history; m.maxAge >= 0 {
 			written += bytes
 		}
 		logs[p.Dir].add(p.Topic, m)
 	}
 	f.history.add(written)
-	if f.round > warmup { // by now the logs with restored rates are open
+	// Forget the logs that are gone. That waits for the warmup, by when the logs whose rates were restored
+	// after a restart are open.
+	if f.round > warmup {
 		maps.DeleteFunc(f.logs, func(_ logKey, l *logRate) bool { return l.round != f.round })
 	}
 	return logs
@@ -134,11 +143,13 @@ func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition
 // measure takes the space of a directory. wasMoving says whether any replica of the node was
 // moving when the window began.
 func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMoving bool) {
-	// Only changes of otherBytes matter. It ignores the total, which shrinks on pooled
-	// storage when other volumes grow.
+	// The other files take the total less the free space and the tracked logs. Only changes of otherBytes
+	// matter, so it leaves out the total, which shrinks on pooled storage when other volumes grow.
 	otherBytes := -dir.FreeBytes - logs.size
+	// A volume that has grown by over a quarter was resized, so the jump in its free space is no trend.
 	enlarged := dir.TotalBytes-d.totalBytes > d.totalBytes/4
-	// The copy of a moving replica and its leftover original are not growth that continues.
+	// The copy of a moving replica and its leftover original are not growth that continues. So skip a window
+	// in which a replica was moving here (a future replica), or one has finished moving away.
 	moved := dir.FutureReplicas+d.futureReplicas > 0 || wasMoving && dir.Replicas < d.replicas
 	if d.totalBytes > 0 && !enlarged && !moved {
 		d.other.observe(w.perWindow(otherBytes - d.otherBytes))
@@ -153,6 +164,7 @@ func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMovin
 // appended returns the rate at which a log is written, and the bytes of this window.
 func (f *spaceForecaster) appended(w window, p *telemetry.Partition) (rate, bytes int64) {
 	l := f.log(keyOf(p))
+	// The counter needs a previous value from this process. It restarts when the partition is reopened.
 	if l.round > 0 && p.AppendedBytes >= l.appendedBytes {
 		bytes = p.AppendedBytes - l.appendedBytes
 		l.observe(w.perWindow(bytes))
@@ -173,13 +185,15 @@ func (f *spaceForecaster) log(key logKey) *logRate {
 	return l
 }
 
-// diskModel allows one segment beyond each limit, because only whole segments expire.
+// diskModel returns the model of a log in bytes. It allows one segment beyond each limit, because only whole
+// segments expire.
 func diskModel(w window, p *telemetry.Partition, rate int64) logModel {
 	m := newLogModel(w, p, p.SizeBytes, rate)
 	if p.RetentionBytes >= 0 {
 		m.maxSize = min(p.RetentionBytes, maxValue) + p.SegmentBytes
 	}
 	if m.maxAge >= 0 && rate > 0 {
+		// The windows that it takes to fill a segment.
 		segmentAge := mulDiv(p.SegmentBytes, unit, rate)
 		if p.Segments > 1 { // segment.ms may roll them sooner
 			segmentAge = min(segmentAge, m.oldestAge/int64(p.Segments-1)+1)
@@ -198,6 +212,8 @@ func (d *dirSpace) growth(models []logModel, t int64) int64 {
 	return bytes
 }
 
+// describe returns the directory's forecast. There is none without a measurement, or during the warmup unless
+// the trigger is firing.
 func (d *dirSpace) describe(diskName string, window time.Duration) []Forecast {
 	if d.totalBytes == 0 || d.eta == NoScore || d.other.count < warmup && !d.trigger.firing {
 		return nil
@@ -221,10 +237,11 @@ func (d *dirSpace) describe(diskName string, window time.Duration) []Forecast {
 		forecast.Cause = subject + "will not fill within " + formatWindows(horizon, window) + " at the current rate"
 	}
 	switch {
+	// The disk is full now, or the forecast found no usable space before the disk was reported as full.
 	case d.full || d.eta == 0 && !d.wasFull:
 		forecast.Headline, forecast.Cause, forecast.ETAMillis = "a disk is full", subject+"is full", 0
 		evidence[0].Value = "none of " + formatBytes(d.totalBytes)
-	case d.eta == 0:
+	case d.eta == 0: // it was full at the forecast, and no longer is
 		forecast.ETAMillis, forecast.Evidence = -1, evidence[1:]
 		forecast.recovered("a disk was full", subject+"has space again")
 	case d.trigger.recovering:

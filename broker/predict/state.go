@@ -46,7 +46,9 @@ type stateCodec struct {
 	reading, failed bool
 }
 
-// value writes and returns v, or reads and returns a value in [least, most].
+// value writes and returns v. When reading, it ignores v and returns the next value, which must be in [least,
+// most]. So `x = c.value(x, ...)` serves both directions, and so does a loop over c.value(len(list), ...).
+// After a failure it returns least.
 func (c *stateCodec) value(v, least, most int64) int64 {
 	if !c.reading {
 		c.data = binary.AppendVarint(c.data, v)
@@ -63,6 +65,7 @@ func (c *stateCodec) value(v, least, most int64) int64 {
 
 func (c *stateCodec) predictor(p *Predictor) {
 	c.value(stateVersion, stateVersion, stateVersion)
+	// When reading, window is the length with which the state was saved.
 	window := c.value(int64(p.cfg.Window), 1, maxValue)
 	first := &p.dirs[0]
 	for _, t := range []*Trigger{&first.space.trigger, &first.disk.trigger, &p.links.anyLink, &p.links.allLinks, &p.ioErrors.trigger, &p.crashes.trigger} {
@@ -76,7 +79,8 @@ func (c *stateCodec) predictor(p *Predictor) {
 	c.steadyRate(&first.space.other)
 	c.space(&p.space)
 	c.furtherDirs(p)
-	if window != int64(p.cfg.Window) { // the rates are per window
+	// The space forecast's rates are per window, so discard them if the window has another length now.
+	if window != int64(p.cfg.Window) {
 		p.space = spaceForecaster{}
 		for i := range p.dirs {
 			p.dirs[i].space = dirSpace{}
@@ -124,6 +128,7 @@ func (c *stateCodec) links(d *linkDetector) {
 		if !c.reading {
 			peer = int64(d.links[i].peer)
 		}
+		// The peer's id precedes its baseline. When reading, d.link adds the link.
 		c.baseline(&d.link(metadata.NodeID(c.value(peer, 0, math.MaxInt32))).baseline)
 	}
 }
@@ -137,6 +142,7 @@ func (c *stateCodec) steadyRate(r *steadyRate) {
 
 func (c *stateCodec) space(f *spaceForecaster) {
 	c.history(&f.history)
+	// Save only the busiest logs. When reading, keys is empty and f.log adds each log.
 	keys := slices.Sorted(maps.Keys(f.logs))
 	slices.SortStableFunc(keys, func(a, b logKey) int { return cmp.Compare(f.logs[b].slow, f.logs[a].slow) })
 	for i := range c.value(int64(min(len(keys), maxSavedLogs)), 0, maxSavedLogs) {

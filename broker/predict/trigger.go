@@ -38,7 +38,7 @@ const maxUnmeasured = 60
 // and resolves at zero. While it fires, a score must be better than Level by a quarter to count as good.
 type Trigger struct {
 	count      int64
-	unmeasured int64
+	unmeasured int64 // consecutive windows without a score
 	firing     bool
 	// recovering is set while it fires although the last score was good.
 	recovering bool
@@ -46,6 +46,8 @@ type Trigger struct {
 
 // Observe takes the score of a window and reports whether the trigger is firing.
 func (t *Trigger) Observe(score int64, threshold Threshold) bool {
+	// A window without a score changes nothing, until there have been more than maxUnmeasured in a row. From
+	// then on each lowers the count, so that the warning ends.
 	if score != NoScore {
 		t.unmeasured = 0
 	} else if t.unmeasured++; t.unmeasured <= maxUnmeasured {

@@ -16,6 +16,8 @@ type writeHistory struct {
 	windows int64   // since the last point
 }
 
+// add takes the bytes written in one window. It stores a point on the first call and then every historyStep
+// windows.
 func (h *writeHistory) add(bytes int64) {
 	h.total = min(h.total+bytes, maxValue)
 	if h.windows++; h.windows < historyStep && len(h.points) > 0 {
@@ -35,7 +37,7 @@ func (h *writeHistory) covers(age int64) bool {
 // totalAt returns what total was age windows ago, interpolated between points.
 func (h *writeHistory) totalAt(age int64) int64 {
 	last := int64(len(h.points) - 1)
-	if age < h.windows {
+	if age < h.windows { // between the last point and now
 		return h.total - (h.total-h.points[last])/h.windows*age
 	}
 	age -= h.windows

@@ -12,8 +12,8 @@ import (
 type Active struct {
 	ID           record.ProducerID
 	Epoch        record.ProducerEpoch
-	LastSequence record.Sequence
-	Seen         clock.Instant // when it last wrote, or when that was recovered
+	LastSequence record.Sequence // -1 if it has written no data batch in Epoch
+	Seen         clock.Instant   // when it last wrote, or when that was recovered
 }
 
 // Active lists the producers that are known, by id.

@@ -20,6 +20,7 @@ type marker struct {
 	epoch            record.ProducerEpoch
 }
 
+// lastMarker returns the producer's last marker. If it has none or e is nil, the offset and epochs are -1.
 func (e *entry) lastMarker() marker {
 	if e == nil || len(e.markers) == 0 {
 		return marker{offset: -1, coordinatorEpoch: -1, epoch: -1}
@@ -58,6 +59,8 @@ func (s *State) CheckMarker(b Batch) (duplicate bool, err error) {
 	switch {
 	case m.CoordinatorEpoch < status.CoordinatorEpoch:
 		return false, fmt.Errorf("%w: producer %d has coordinator epoch %d, marker has %d", ErrCoordinatorFenced, b.ID, status.CoordinatorEpoch, m.CoordinatorEpoch)
+	// The same coordinator has already written this marker or a later one. An administrator's abort, with
+	// decision 0, is never a duplicate.
 	case m.CoordinatorEpoch == status.CoordinatorEpoch && m.Decision > 0 && m.Decision <= status.Decision:
 		return true, nil
 	case b.Epoch < status.Epoch:

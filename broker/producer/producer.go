@@ -75,6 +75,7 @@ type entry struct {
 	lastWrite record.Timestamp // wall time of the last write; 0 until Date is called
 }
 
+// last returns the producer's last data batch. If it has none or e is nil, the epoch and sequences are -1.
 func (e *entry) last() written {
 	if e == nil || len(e.batches) == 0 {
 		return written{epoch: -1, first: -1, last: -1}
@@ -101,7 +102,7 @@ func (e *entry) below(end record.Offset) ([]written, []marker) {
 // Invariant: no producer is in both maps.
 type State struct {
 	producers map[record.ProducerID]*entry
-	refused   map[record.ProducerID]refusal // not persisted: requests do not outlive the process
+	refused   map[record.ProducerID]refusal // see Refused; not persisted, as requests do not outlive the process
 	txns      *transactions                 // nil until the first transactional batch
 	settled   record.Offset                 // the high watermark
 }
@@ -128,7 +129,7 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	switch {
 	case b.IsMarker:
 		e.markers = append(e.markers, marker{b.Base, b.Marker.Decision, b.Marker.CoordinatorEpoch, b.Epoch})
-	case b.First < 0:
+	case b.First < 0: // written by the broker, without sequences
 		e.batches = append(e.batches, written{b.Epoch, -1, -1, b.Base, b.Next, b.AppendTime})
 	default:
 		e.batches = append(e.batches, written{b.Epoch, b.First, b.Last, b.Base, b.Next, b.AppendTime})
@@ -160,6 +161,7 @@ func (s *State) Trim() {
 // trim keeps the last Window batches and the last marker below the high watermark, settled, and everything
 // above it. Older ones are not needed even if the uncommitted records are truncated.
 func (e *entry) trim(settled record.Offset) {
+	// n counts the committed batches.
 	n := 0
 	for n < len(e.batches) && e.batches[n].next <= settled {
 		n++
@@ -177,10 +179,12 @@ func (e *entry) trim(settled record.Offset) {
 // batches that belong to that state were already trimmed. The state must then be rebuilt from the log.
 func (s *State) Exact(end record.Offset) bool {
 	for _, e := range s.producers { //pawl:unordered all are looked at
+		// The producer would be left with fewer than Window batches, although the log may have older ones.
 		if kept, _ := e.below(end); len(kept) < len(e.batches) && e.trimmed && len(kept) < Window {
 			return false
 		}
 	}
+	// A truncation below the high watermark could reopen transactions that are no longer tracked.
 	return s.txns == nil || end >= s.settled
 }
 
@@ -200,6 +204,7 @@ func (s *State) Cut(end record.Offset) {
 // Hash digests the state of the log up to end, so that a live state can be compared
 // with one rebuilt from the log.
 func (s *State) Hash(end record.Offset) uint64 {
+	// FNV-1a over whole values, with a shift that folds the high bits into the low ones.
 	h := uint64(14695981039346656037)
 	mix := func(values ...int64) {
 		for _, v := range values {
@@ -213,6 +218,7 @@ func (s *State) Hash(end record.Offset) uint64 {
 		if len(batches)+len(markers) > 0 {
 			mix(int64(id))
 		}
+		// Cover only what trim always keeps, so that the hash does not depend on when it ran.
 		for _, w := range batches[max(0, len(batches)-Window):] {
 			mix(int64(w.epoch), int64(w.first), int64(w.last), int64(w.base), int64(w.next))
 		}

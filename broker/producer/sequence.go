@@ -26,15 +26,17 @@ type refusal struct {
 // maxRefused bounds the refusals of a partition.
 const maxRefused = 1000
 
-// follows reports whether sequence a comes after b. Sequences wrap at 2^31.
+// follows reports whether sequence a comes after b. Sequences wrap at 2^31, so the shift drops bit 31 of the
+// difference: the result is positive if a is ahead by less than half of the range.
 func follows(a, b record.Sequence) bool { return (a-b)<<1 > 0 }
 
-// Check validates a data batch's epoch and sequence. It returns the offsets
-// [base, next) of the original if the batch is a duplicate, and otherwise -1.
+// Check validates a data batch's epoch and sequence. It returns the offsets [base, next) of the original if
+// the batch is a duplicate, and -1 for both if the batch is to be appended.
 //
-// An unknown producer may start at any sequence, because its state may have
-// expired, unless fresh says that it cannot have written before. Nor may it skip a
-// batch that was rejected: that batch could never be written afterwards.
+// An unknown producer may start at any sequence, because its state may have expired. There are two
+// exceptions. If fresh is set, the caller knows that it has not written before, and it must start at 0. And
+// it may not skip a batch that was rejected (see Refused), since that batch could never be written
+// afterwards.
 func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error) {
 	if b.ID == record.NoProducer {
 		return -1, -1, nil
@@ -54,12 +56,14 @@ func (s *State) Check(b Batch, fresh bool) (base, next record.Offset, err error)
 	switch {
 	case b.Epoch < e.epoch():
 		return 0, 0, fmt.Errorf("%w: producer %d has epoch %d, batch has %d", ErrFenced, b.ID, e.epoch(), b.Epoch)
+	// This is the first data batch of its epoch, and sequences restart.
 	case b.Epoch > last.epoch:
 		if b.First != 0 {
 			return 0, 0, fmt.Errorf("%w: producer %d starts epoch %d at sequence %d", ErrOutOfOrder, b.ID, b.Epoch, b.First)
 		}
 		return -1, -1, nil
 	}
+	// Within an epoch, a batch must either repeat a remembered one or continue the sequence.
 	for i := len(e.batches) - 1; i >= 0; i-- {
 		w := &e.batches[i]
 		if w.epoch == b.Epoch && w.first == b.First && w.last == b.Last {
@@ -92,6 +96,8 @@ func (s *State) Refused(b Batch, now clock.Instant) {
 		return
 	}
 	r, ok := s.refused[b.ID]
+	// Keep an existing record if it is of a newer epoch, or of the same epoch and no later in the sequence.
+	// Add no new record once the map is full.
 	if ok && (r.epoch > b.Epoch || r.epoch == b.Epoch && !follows(r.first, b.First)) || !ok && len(s.refused) >= maxRefused {
 		return
 	}

@@ -25,12 +25,12 @@ const (
 	transactionalVersion = 3 // adds transactions and markers
 )
 
-// Snapshot encodes the state, or returns nil if it is empty. It includes batches
-// that are not settled, so the restored state must be truncated to the log end.
+// Snapshot encodes the state, or returns nil if it is empty. It includes batches that are not committed, so
+// the restored state must be truncated to the log end.
 func (s *State) Snapshot() []byte { return s.encode(math.MaxInt64, s.Aborted()) }
 
-// SnapshotBelow encodes the state of the log up to end, which is settled and about
-// to be deleted.
+// SnapshotBelow encodes the state of the log up to end, which is committed and about to be deleted. It omits
+// the index of aborted transactions, which deleted records do not need.
 func (s *State) SnapshotBelow(end record.Offset) []byte { return s.encode(end, storage.AbortIndex{}) }
 
 func (s *State) version() byte {
@@ -45,6 +45,8 @@ func (s *State) version() byte {
 	return snapshotVersion
 }
 
+// encode writes the version, the transactions, and then one entry for each producer up to the end of the
+// bytes. It leaves out the batches and markers from end on.
 func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 	version := s.version()
 	out := []byte{version}
@@ -75,7 +77,7 @@ func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 			})
 		}
 	}
-	if len(out) == 1 {
+	if len(out) == 1 { // nothing but the version
 		return nil
 	}
 	return out
@@ -103,7 +105,8 @@ func readList[T any](r *kbin.Reader, readOne func() T) (list []T) {
 	return list
 }
 
-// Restore decodes a snapshot.
+// Restore decodes a snapshot. Monotonic times do not survive a restart, so producers count as last seen, and
+// transactions as begun, at now.
 func Restore(snapshot []byte, now clock.Instant) (State, error) {
 	if len(snapshot) == 0 {
 		return State{}, nil
@@ -113,6 +116,7 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		return State{}, fmt.Errorf("%w: version %d", ErrSnapshot, version)
 	}
 	s := State{producers: make(map[record.ProducerID]*entry)}
+	// The composite literals below read their fields from r in the order in which encode wrote them.
 	offset := func() record.Offset { return record.Offset(r.Int64()) }
 	if version >= transactionalVersion {
 		s.txns = &transactions{aborted: storage.AbortIndex{ScanBelow: offset(), ScanSpan: offset()}}
@@ -138,6 +142,8 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
 			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
+		// A snapshot does not say whether older batches were trimmed, so assume that they were if the window
+		// is full.
 		e.trimmed, e.restored, s.producers[id] = len(e.batches) >= Window, e.lastWrite != 0, e
 	}
 	if !r.Ok() {

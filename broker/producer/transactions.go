@@ -17,17 +17,18 @@ const noMarker record.Offset = math.MaxInt64
 // A transaction is unstable from its first batch until its marker is committed.
 type transaction struct {
 	producer record.ProducerID
-	first    record.Offset
+	first    record.Offset // of its first batch
 	next     record.Offset // its data batches are below this offset
-	marker   record.Offset
-	commit   bool
+	marker   record.Offset // of its marker, or noMarker
+	commit   bool          // the marker commits it, rather than aborts it
 	began    clock.Instant // or when it was recovered
 }
 
-// transactions tracks the transactions of one partition.
+// transactions tracks the transactions of one partition. A transaction is open until its marker is appended,
+// decided until the high watermark passes the marker, and stable from then on.
 //
-// Invariant: each unstable transaction is either in open or in decided. The index
-// has only stable ones, so a truncation above the high watermark leaves it alone.
+// Invariant: each unstable transaction is either in open or in decided. aborted has only stable ones, so a
+// truncation above the high watermark leaves it alone.
 type transactions struct {
 	unstable []*transaction // ascending by first
 	open     map[record.ProducerID]*transaction
@@ -35,13 +36,14 @@ type transactions struct {
 	aborted  storage.AbortIndex
 }
 
+// add records a transactional batch or a marker.
 func (ts *transactions) add(b Batch, now clock.Instant) {
 	switch t := ts.open[b.ID]; {
 	case b.IsMarker && t != nil:
 		t.marker, t.commit = b.Base, b.Marker.Commit
 		ts.decided = append(ts.decided, t)
 		delete(ts.open, b.ID)
-	case b.IsMarker:
+	case b.IsMarker: // the transaction wrote nothing to this partition
 	case t != nil:
 		t.next = b.Next
 	default:
@@ -50,7 +52,8 @@ func (ts *transactions) add(b Batch, now clock.Instant) {
 	}
 }
 
-// settle makes the transactions stable whose markers are below end.
+// settle makes the transactions stable whose markers are below end. It removes them from unstable and
+// decided, and adds the aborted ones to the index.
 func (ts *transactions) settle(end record.Offset) {
 	if len(ts.decided) > 0 && ts.decided[0].marker < end {
 		ts.unstable = slices.DeleteFunc(ts.unstable, func(t *transaction) bool { return t.marker < end })
@@ -62,7 +65,8 @@ func (ts *transactions) settle(end record.Offset) {
 	}
 }
 
-// below returns the unstable transactions as they were when the log ended at end.
+// below returns copies of the unstable transactions as they were when the log ended at end. One whose marker
+// is at or above end is open again.
 func (ts *transactions) below(end record.Offset) (list []*transaction) {
 	for _, t := range ts.unstable {
 		if t.first >= end {

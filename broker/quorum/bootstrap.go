@@ -40,7 +40,7 @@ type bootstrap struct {
 	election *election
 
 	peers []peer // the other configured controllers, by node id
-	ticks int
+	ticks int    // counts the calls of discover
 }
 
 // peer is the latest hello of a configured controller.
@@ -56,7 +56,7 @@ type peer struct {
 // joinTicks is the interval between join requests.
 const joinTicks = 3
 
-// peer returns nil unless n is another configured controller.
+// peer returns nil unless n is another configured controller. The first call creates the list.
 func (b *bootstrap) peer(n NodeID) *peer {
 	if b.peers == nil {
 		for _, v := range b.self.configured {
@@ -73,8 +73,10 @@ func (b *bootstrap) peer(n NodeID) *peer {
 	return nil
 }
 
-// discover sends the hellos and join requests that are due.
+// discover sends the hellos and join requests that are due. It is called at the start and at every tick,
+// except on the leader.
 func (b *bootstrap) discover(out *Out) {
+	// A node stays silent until its id is durable, and after it has found a fork.
 	if !b.self.hasIdentity || b.forks.fork != nil {
 		return
 	}
@@ -84,16 +86,21 @@ func (b *bootstrap) discover(out *Out) {
 		}
 	}
 	b.ticks++
+	// Consider a join request on the first call, and then on every joinTicks-th.
 	if b.ticks%joinTicks != 1 {
 		return
 	}
-	// A voter first relies on its campaigns. If they keep failing, it may have been removed.
+	// Ask to join if this node has no quorum, or if the leader has been silent, since the node may have been
+	// removed. An observer asks after one election timeout. A voter first relies on its campaigns, and asks
+	// after four.
 	timeout, silence := b.self.cfg.ElectionTicks, b.election.sinceLeader
 	if !b.self.bootstrapped() || silence >= 4*timeout || silence >= timeout && !b.self.isVoter() {
 		b.sendJoin(out)
 	}
 }
 
+// sendHello greets another configured controller. A node that must not help to bootstrap (NoBootstrap) sends
+// no hello until it belongs to a quorum.
 func (b *bootstrap) sendHello(to NodeID, out *Out) {
 	if p := b.peer(to); p != nil && (b.self.bootstrapped() || !b.self.cfg.NoBootstrap) {
 		b.self.sendControl(to, &control{kind: msgHello, id: b.self.id, seen: p.id, voters: b.self.configured}, out)
@@ -134,14 +141,16 @@ func (b *bootstrap) handleHello(m Message, out *Out) {
 	changed := p.id != hello.id
 	*p = peer{m.From, hello.id, hello.seen, m.quorum, slices.Equal(hello.voters, b.self.configured), b.self.now}
 	switch {
-	case m.quorum != 0:
+	case m.quorum != 0: // the sender already belongs to a quorum
 	case !b.self.bootstrapped():
-		if changed {
+		if changed { // show the sender at once that its new id was seen
 			b.sendHello(m.From, out)
 		}
 		b.maybeBootstrap()
 	default:
 		b.sendHello(m.From, out)
+		// Until the first compaction, history[0] is the initial membership. It is of use only to a node that
+		// it lists.
 		if b.self.compacted == bootstrapIndex && b.self.history[0].members.voter(hello.id) {
 			b.self.sendControl(m.From, &control{kind: msgBootstrap, id: b.self.id, members: b.self.history[0].members}, out)
 		}
@@ -157,6 +166,8 @@ func (b *bootstrap) maybeBootstrap() {
 	ids := []uint64{b.self.id}
 	for _, v := range b.self.configured[1:] {
 		p := b.peer(v)
+		// Each must have sent a hello, belong to no quorum, know the founder's current id and have the same
+		// Config.Voters.
 		if p.id == 0 || p.quorum != 0 || p.seen != b.self.id || !p.sameVoters {
 			return
 		}
@@ -166,14 +177,13 @@ func (b *bootstrap) maybeBootstrap() {
 	b.writer.queuedBootstrap = &ms
 }
 
-// handleBootstrap adopts an initial membership. If the founder sent it, the founder must have
-// the id of its latest hello, so that a delayed message of an earlier incarnation does not
-// bind this node.
+// handleBootstrap queues the initial membership in c to be saved, if this node may adopt it.
 func (b *bootstrap) handleBootstrap(c *control) {
 	if b.self.cfg.JoinOnly {
 		return
 	}
 	ms := c.members
+	// A node adopts only one membership. That must list it as a voter, and have the right founder.
 	if b.self.bootstrapped() || b.writer.queuedBootstrap != nil || !ms.voter(b.self.id) || nodeOf(ms.quorum) != b.self.configured[0] {
 		return
 	}
@@ -181,9 +191,13 @@ func (b *bootstrap) handleBootstrap(c *control) {
 	for i, m := range ms.members {
 		nodes[i] = nodeOf(m.id)
 	}
+	// The members must be exactly the configured controllers, including the sender, without learners or
+	// assigned roles.
 	if !slices.Equal(nodes, b.self.configured) || !ms.voter(c.id) || len(ms.ids(false))+len(ms.roles) > 0 {
 		return
 	}
+	// If the founder sent it, the founder must have the id of its latest hello, so that a delayed message
+	// from its earlier data directory does not bind this node.
 	if c.id == ms.quorum && b.peer(nodeOf(c.id)).id != c.id {
 		return
 	}
@@ -194,7 +208,7 @@ func (b *bootstrap) handleBootstrap(c *control) {
 // that all voters are up, announces it and campaigns early.
 func (b *bootstrap) finish(ms membership, out *Out) {
 	check(b.self.load(savedState{id: b.self.id, snapshot: bootstrapSnapshot(ms), hard: b.writer.savedHard}, out))
-	if ms.quorum != b.self.id {
+	if ms.quorum != b.self.id { // this node is not the founder
 		return
 	}
 	for _, v := range b.self.configured[1:] {
@@ -207,6 +221,7 @@ func (b *bootstrap) finish(ms membership, out *Out) {
 // failed, and this node has neither voted nor stored an entry in it.
 func (b *bootstrap) mayAbandon(m Message) bool {
 	switch m.body.GetType() {
+	// Only a leader sends these. HasReady would mean that raft has a vote or an entry which is not saved yet.
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
 		return b.self.hard.vote == 0 && b.self.hard.term == bootstrapTerm && b.self.lastIndex() == bootstrapIndex && !b.self.raft.HasReady()
 	}
@@ -215,6 +230,8 @@ func (b *bootstrap) mayAbandon(m Message) bool {
 
 // handleReject warns the operator that a join request with this node's id was rejected.
 func (b *bootstrap) handleReject(m Message, out *Out) {
+	// The rejection names the raft id that asked to join. That may be another process with this node's node
+	// id.
 	mine := m.control.id == b.self.id
 	switch {
 	case nodeOf(m.control.id) != b.self.cfg.ID:

@@ -35,10 +35,9 @@ var (
 // by that much under load.
 const caughtUpEntries = 64
 
-// AddVoter assigns the voter role to an observer, even one that is not a configured controller
-// or was removed before. Unless it returns an error, the ticket completes like a proposal's,
-// when the assignment commits. The current leader or a later one promotes the node once it has
-// caught up. KIP-853: AddRaftVoter.
+// AddVoter assigns the voter role to an observer, even one that is not a configured controller or was removed
+// before. Unless it returns an error, the ticket appears in Out like that of Propose, when the assignment
+// commits. The current leader or a later one promotes the node once it has caught up. KIP-853: AddRaftVoter.
 func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
 	m, ok := q.self.members.newest(node)
 	switch {
@@ -59,6 +58,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	if !q.Leading() {
 		return 0, ErrNotLeader
 	}
+	// The node may be a member more than once, with an old incarnation and a new one.
 	var voters []member
 	for _, m := range q.self.members.members {
 		if m.voter && nodeOf(m.id) == node {
@@ -67,6 +67,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	}
 	newest, ok := q.self.members.newest(node)
 	switch {
+	// The node is not a voter yet, but would be promoted. Assigning the role cancels that.
 	case len(voters) == 0 && ok && q.reconfig.shouldVote(newest):
 		return q.proposeChange(change{kind: keepMembers, id: newest.id, role: assignObserver}, out)
 	case len(voters) == 0:
@@ -81,6 +82,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 	case newest.id != voters[0].id:
 		return q.proposeChange(change{kind: removeMember, id: voters[0].id, role: assignObserver}, out)
 	}
+	// Applied to a voter, addLearner demotes it.
 	return q.proposeChange(change{kind: addLearner, id: voters[0].id, role: assignObserver}, out)
 }
 
@@ -106,6 +108,7 @@ func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
 	if q.reconfig.changing {
 		return 0, ErrChanging
 	}
+	// This is a dry run: apply returns a new membership and leaves the current one alone.
 	if _, err := q.self.members.apply(c); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrTooFew, err)
 	}
@@ -118,6 +121,10 @@ func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
 }
 
 // reconfigurer proposes the leader's membership changes, and applies committed ones on every node.
+//
+// A member is identified by its raft id, which combines the node id with the incarnation of its data
+// directory. An observer is a learner in raft's terms. A node's role, voter or observer, is recorded in the
+// log, and says what the leader is to make of it.
 type reconfigurer struct {
 	self      *localNode
 	proposals *proposals
@@ -135,7 +142,8 @@ func (r *reconfigurer) leaderChanged() { r.changing, r.joinRequests, r.duplicate
 
 func (r *reconfigurer) membersChanged() { r.superseded = r.self.members.hasSuperseded() }
 
-// submit passes a change to raft, and reports whether raft accepted it.
+// submit passes a change to raft, and reports whether raft accepted it. ticket is 0 for a change that no
+// caller waits for.
 func (r *reconfigurer) submit(c change, ticket Ticket) bool {
 	assert.That(!r.changing, "quorum: two changes at once")
 	term := r.self.raft.BasicStatus().GetTerm()
@@ -198,11 +206,17 @@ func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
 		c := change{kind: removeMember, id: m.id}
 		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
 		switch h := r.liveness.activityOf(newest.id); {
+		// m is an old incarnation. If it is the one that is alive, the join request was stale.
 		case oldActive && !newActive && !newest.voter:
 			assert.Reached("quorum: stale joiner removed")
 			return change{kind: removeMember, id: newest.id}, true
+		// The leader does not remove itself. And the new incarnation must really have been heard from, since
+		// isActive gives every member the benefit of the doubt after an election.
 		case m.id == r.self.id || !newActive || h == nil || h.heardAt == never:
 			continue
+		// The new incarnation inherits the vote, unless the node was assigned the observer role. That waits
+		// until the old one is silent, the new one has caught up, and the remaining voters have an active
+		// majority.
 		case m.voter && !newest.voter && (!assigned || vote):
 			if oldActive || !r.liveness.caughtUp(newest.id) || !r.liveness.hasMajorityWithout(m.id) {
 				continue
@@ -222,6 +236,8 @@ func (r *reconfigurer) demote(*Out) (change, bool) {
 	for _, m := range r.self.members.members {
 		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
 		switch {
+		// Skip all but the voters with the observer role, and those without which no majority would be
+		// active.
 		case !m.voter || !assigned || vote || !r.liveness.hasMajorityWithout(m.id):
 		case m.id == r.self.id:
 			r.transferLeadership()
@@ -246,6 +262,7 @@ func (r *reconfigurer) promote(*Out) (change, bool) {
 // or have been assigned the voter role, by AddVoter or because its previous incarnation voted.
 func (r *reconfigurer) shouldVote(m member) bool {
 	node := nodeOf(m.id)
+	// An assigned role decides. Without one, the configuration does.
 	if vote, assigned := r.self.members.assignedRole(node); !vote && (assigned || !slices.Contains(r.self.configured, node)) {
 		return false
 	}
@@ -272,7 +289,7 @@ func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
 		r.joinRequests = r.joinRequests[1:]
 		old, ok := r.self.members.newest(nodeOf(id))
 		switch {
-		case ok && old.id == id:
+		case ok && old.id == id: // it is a member already
 		case ok && r.liveness.isActive(old.id):
 			r.rejectDuplicate(id, old.id, out)
 		case len(r.self.members.members) >= maxMembers:
@@ -290,6 +307,7 @@ func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
 // is heard from after the joiner's first request are there two nodes with one id.
 func (r *reconfigurer) rejectDuplicate(id, other uint64, out *Out) {
 	at := slices.IndexFunc(r.duplicates, func(t activity) bool { return t.id == id })
+	// Only note the time of the first request. The joiner repeats it.
 	if at < 0 {
 		if len(r.duplicates) < maxConfigured {
 			r.duplicates = append(r.duplicates, activity{id: id, heardAt: r.self.now})
@@ -309,9 +327,12 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	st := r.self.raft.BasicStatus()
 	node := nodeOf(join.id)
 	switch {
+	// This node has no quorum to offer, or the request is its own.
 	case !r.self.bootstrapped() || node == r.self.cfg.ID && join.id == r.self.id:
 		return
 	case !r.self.leading():
+		// Relay only a request that came directly from the joiner, so that it cannot circulate. The leader
+		// must be known, and be neither this node nor one with the joiner's node id.
 		if leader := nodeOf(st.Lead); st.Lead != raft.None && m.From == node && leader != r.self.cfg.ID && leader != node {
 			out.Joining = append(out.Joining, Joining{node, join.address})
 			out.Messages = append(out.Messages, Message{From: r.self.cfg.ID, To: leader, quorum: m.quorum, control: join})
@@ -325,6 +346,7 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	if node != r.self.cfg.ID {
 		out.Joining = append(out.Joining, Joining{node, join.address})
 	}
+	// Queue the joiner unless it is a member or queued already, or the queue is full.
 	if _, at := r.self.members.find(join.id); at < 0 && !slices.Contains(r.joinRequests, join.id) && len(r.joinRequests) < maxConfigured {
 		r.joinRequests = append(r.joinRequests, join.id)
 	}

@@ -33,12 +33,15 @@ func (n *localNode) sendCommitIndex(m Message, out *Out) {
 func (n *localNode) handleCommitIndex(m Message) {
 	st := n.raft.BasicStatus()
 	c := m.control
+	// The sender must be in this quorum, and its index must be above the commit index and within this log.
 	if m.quorum == 0 || m.quorum != n.members.quorum || st.Lead != raft.None || c.index <= st.GetCommit() || c.index > n.lastIndex() {
 		return
 	}
+	// The entry at that index must be the one that the sender has committed.
 	if term, err := n.store.Term(c.index); err != nil || term != c.term {
 		return
 	}
+	// Restarting raft, below, would lose its unsaved state.
 	if n.raft.HasReady() {
 		return // the next campaign brings the message again
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// election is the election timer, which replaces raft's own.
+// election is the election timer, which replaces raft's own. Besides the campaign after an election timeout,
+// it runs early campaigns, which start within a few ticks when there is known to be no leader.
 type election struct {
 	self     *localNode
 	writer   *writer
@@ -52,6 +53,7 @@ func (e *election) tickFollower() {
 	if e.sinceLeader == e.self.cfg.ElectionTicks && e.isSuccessor() {
 		e.timeout = e.sinceLeader + 1 // the other voters' ticks may lag by one
 	}
+	// A sole voter has no leader to wait for. A restarted voter must not campaign until recovery allows it.
 	if (e.elapsed >= e.timeout || e.self.soleVoter()) && e.recovery.mayCampaign() {
 		e.elapsed, e.timeout = 0, e.randomTimeout()
 		check(e.self.raft.Campaign())
@@ -130,6 +132,7 @@ func (e *election) scheduleEarlyCampaign(ticks int) {
 func (e *election) campaignEarly() {
 	e.earlyAt = clock.Never
 	switch st := e.self.raft.BasicStatus(); {
+	// A leader has been elected, or this node may not campaign: cancel the remaining campaigns.
 	case st.Lead != raft.None || !e.recovery.mayCampaign():
 		e.earlyLeft = 0
 	case e.writer.saving != nil: // the Save may hold a vote for another candidate
@@ -178,6 +181,7 @@ func (e *election) preVoteReceived() { e.elapsed = 0 }
 
 // voteGranted delays this node's campaign, so that the candidate it voted for has time to win.
 func (e *election) voteGranted() {
+	// Restart the timer, and postpone an early campaign if one is scheduled.
 	if e.elapsed = 0; e.earlyAt != clock.Never {
 		e.scheduleEarlyCampaign(1)
 	}

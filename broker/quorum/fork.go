@@ -75,24 +75,28 @@ func (f *forkDetector) verify(leader leaderSession, log *logSummary) {
 	}
 }
 
+// trust adds a leader to verified, and drops the oldest one beyond maxVerified.
 func (f *forkDetector) trust(leader leaderSession) {
 	if !slices.Contains(f.verified, leader) {
 		f.verified = append(f.verified[max(0, len(f.verified)+1-maxVerified):], leader)
 	}
 }
 
-// isVerified reports whether the leader that sent m has every entry that this node
-// knows to be committed.
+// isVerified reports whether this node may follow the leader that sent m, because that leader has every entry
+// that this node knows to be committed. It checks a new leader if it can, and remembers one that passes.
 func (f *forkDetector) isVerified(m Message) bool {
 	leader := leaderSession{m.body.GetFrom(), m.body.GetTerm(), m.nonce}
 	switch at := slices.Index(f.verified, leaderSession{leader.id, leader.term, 0}); {
 	case slices.Contains(f.verified, leader):
 		return true
-	case at >= 0: // the leader has enabled recovery since
+	// The leader was verified in this term without a nonce, and has enabled recovery since.
+	case at >= 0:
 		f.verified[at] = leader
+	// Below the recovery feature level nothing can be checked, and a log without entries has nothing to
+	// contradict.
 	case !f.self.session.enabled() || f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex:
 		f.trust(leader)
-	case m.log != nil:
+	case m.log != nil: // the message carries a summary of the leader's log
 		f.verify(leader, m.log)
 	}
 	return slices.Contains(f.verified, leader)
@@ -108,6 +112,7 @@ func (f *forkDetector) checkLeader(r *response, out *Out) {
 	// Ignore a forked leader whose membership lacks most of this node's voters. It was restored from before
 	// they were added, and must not stop them.
 	voters := f.self.members.ids(true)
+	// others are this node's voters that are not among the leader's.
 	others := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
 		return slices.ContainsFunc(r.voters, func(v uint64) bool { return nodeOf(v) == nodeOf(id) })
 	})
@@ -115,8 +120,9 @@ func (f *forkDetector) checkLeader(r *response, out *Out) {
 		f.self.warn(nodeOf(r.id), warnMinorityFork, out)
 		return
 	}
-	// Two leaders of the same voters cannot both keep a majority. The one without steps down
-	// within an election timeout, and its side then finds the fork.
+	// Also ignore it if it has the same voters and this node has another working leader. The two cannot both
+	// keep a majority. The one without steps down within an election timeout, and its side then finds the
+	// fork.
 	if len(others) == 0 && len(r.voters) == len(voters) && f.election.hasLeaderOtherThan(r.id) {
 		return
 	}
@@ -137,6 +143,7 @@ func (n *localNode) stamp(body *raftpb.Message) Message {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
 		m.log = n.summary()
 	case raftpb.MsgApp:
+		// A follower that has acknowledged nothing in this term may still have to verify this leader.
 		if p, _ := n.progress(m.body.GetTo()); p.Match == 0 {
 			m.log = n.summary()
 		}

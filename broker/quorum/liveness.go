@@ -46,7 +46,7 @@ func (l *liveness) recordProgress() {
 	})
 }
 
-// activityOf returns a member's activity, or nil if id is not a member.
+// activityOf returns a member's activity, which it creates on first use, or nil if id is not a member.
 func (l *liveness) activityOf(id uint64) *activity {
 	for i := range l.activity {
 		if l.activity[i].id == id {
@@ -79,7 +79,8 @@ func (l *liveness) recentlyHeard(id uint64) bool {
 	return id == l.self.id || h != nil && h.heardAt != never && l.self.now.Sub(h.heardAt) < l.self.cfg.electionTimeout()
 }
 
-// caughtUp reports whether a learner could vote without delaying commits.
+// caughtUp reports whether a learner could vote without delaying commits: raft is streaming entries to it, it
+// lags by at most caughtUpEntries, and it has been heard from and is active.
 func (l *liveness) caughtUp(id uint64) bool {
 	p, ok := l.self.progress(id)
 	h := l.activityOf(id)
@@ -87,8 +88,9 @@ func (l *liveness) caughtUp(id uint64) bool {
 		h != nil && h.heardAt != never && l.isActive(id)
 }
 
-// hasMajority counts only voters that were really heard from, unlike isActive, because a
-// quorum cannot undo a change that costs it its majority.
+// hasMajority reports whether a majority of voters was heard from within an election timeout. Unlike
+// isActive, it assumes nothing after an election, because a quorum cannot undo a change that costs it its
+// majority.
 func (l *liveness) hasMajority(voters []uint64) bool {
 	active := 0
 	for _, v := range voters {

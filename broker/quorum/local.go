@@ -24,9 +24,9 @@ type localNode struct {
 	rand       *rand.Rand
 	now        clock.Instant // from the latest call that passed a time
 
-	id          uint64 // see raftID
-	hasIdentity bool   // id is durable, so this node may send messages
-	session     session
+	id          uint64  // see raftID
+	hasIdentity bool    // id is durable, so this node may send messages
+	session     session // identifies this process; see query.go
 
 	raft  *raft.RawNode // replaced by startRaft, so it must not be retained
 	store *raft.MemoryStorage
@@ -60,7 +60,7 @@ func (n *localNode) load(p savedState, out *Out) error {
 		check(n.store.ApplySnapshot(p.snapshot.proto()))
 		n.applied, n.appliedTerm = Index(p.snapshot.index), Term(p.snapshot.term)
 		n.compacted = n.applied
-		if n.applied > bootstrapIndex {
+		if n.applied > bootstrapIndex { // the bootstrap snapshot has no data to restore
 			out.Restore = &Snapshot{n.applied, p.snapshot.data}
 		}
 	}
@@ -150,9 +150,11 @@ const (
 // compact trims the in-memory log after a snapshot has become durable.
 func (n *localNode) compact(c *Snapshot) {
 	ms := n.membersAt(c.Index)
+	// The snapshot that raft sends to followers holds the encoded membership, followed by the caller's data.
 	_, err := n.store.CreateSnapshot(uint64(c.Index), ms.confState(), append(ms.appendTo(nil), c.Data...))
 	check(err)
 	n.compacted = c.Index
+	// Keep the membership that is in effect at the snapshot, and the later ones.
 	for len(n.history) > 1 && n.history[1].from <= c.Index {
 		n.history = n.history[1:]
 	}
@@ -160,6 +162,7 @@ func (n *localNode) compact(c *Snapshot) {
 	check(err)
 	entries, err := n.store.Entries(first, uint64(c.Index)+1, ^uint64(0))
 	check(err)
+	// Count back from the snapshot's index how many entries to keep.
 	keep, size := 0, 0
 	for keep < len(entries) && keep < keptEntries && size < keptBytes {
 		keep++
@@ -195,7 +198,7 @@ func (n *localNode) sendControl(to NodeID, c *control, out *Out) {
 	out.Messages = append(out.Messages, Message{From: n.cfg.ID, To: to, quorum: n.members.quorum, control: c})
 }
 
-// warn adds a warning, unless it was already given under the current leader.
+// warn adds a warning, unless it was already given under the current leader, or maxConfigured others were.
 func (n *localNode) warn(node NodeID, text string, out *Out) { n.warnWith(node, text, "", out) }
 
 func (n *localNode) warnWith(node NodeID, text, detail string, out *Out) {

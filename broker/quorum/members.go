@@ -21,6 +21,7 @@ type membership struct {
 	terms   termHistory // kept here because it is applied and snapshotted with the members
 }
 
+// member is one incarnation of a node, that is, the node with one data directory. id is its raft id.
 type member struct {
 	id    uint64
 	voter bool // otherwise a learner, which gets every entry but counts for no majority
@@ -41,6 +42,7 @@ func initialMembership(founder uint64, ids []uint64) membership {
 	return ms
 }
 
+// find returns the member with a raft id and its index in members, which is -1 if there is none.
 func (ms membership) find(id uint64) (m member, at int) {
 	for i, m := range ms.members {
 		if m.id == id {
@@ -92,7 +94,7 @@ func (ms membership) soleVoter(id uint64) bool {
 	return len(ms.members) > 0
 }
 
-// assignedRole reports whether a node is assigned to vote, and whether it has an assignment.
+// assignedRole returns whether a node's role is voter, and ok if it has a role at all.
 func (ms membership) assignedRole(n NodeID) (vote, ok bool) {
 	for _, r := range ms.roles {
 		if r.node == n {
@@ -165,7 +167,9 @@ func (ms membership) apply(c change) (membership, error) {
 		return membership{}, fmt.Errorf("%w: %#x is not a member", errInvalidChange, c.id)
 	case c.kind == addLearner && m.voter:
 		ms.members[at].voter = false
-	case c.kind == addLearner: // a joiner's snapshot already lists it; move it to the end
+	// A node that has just joined finds itself listed already, because the leader added it to the snapshot
+	// that it sent. Move it to the end, where the other nodes append it.
+	case c.kind == addLearner:
 		ms.members = append(slices.Delete(ms.members, at, at+1), m)
 	case c.kind == addVoter:
 		ms.members[at].voter = true
@@ -181,6 +185,7 @@ func (ms membership) apply(c change) (membership, error) {
 	return ms, nil
 }
 
+// addTo returns a copy of roles in which r is the role of its node.
 func (r role) addTo(roles []role) []role {
 	at, found := slices.BinarySearchFunc(roles, r.node, func(r role, n NodeID) int { return int(r.node) - int(n) })
 	roles = slices.Clone(roles)
@@ -191,7 +196,8 @@ func (r role) addTo(roles []role) []role {
 	return slices.Insert(roles, at, r)
 }
 
-// encode returns the change as entry data, which is raft's ConfChangeV2.
+// encode returns the change as entry data, which is raft's ConfChangeV2. The role is its one-byte context,
+// and the nonce is in a protobuf field that raft ignores.
 func (c change) encode() []byte {
 	cc := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: c.kind.Enum(), NodeId: &c.id}}}
 	if c.role != keepRole {
@@ -222,6 +228,7 @@ func decodeChange(b []byte) (change, *raftpb.ConfChangeV2, error) {
 	if extended {
 		c.nonce = d.next()
 	}
+	// addVoter and addLearner are the first and the last of raft's four kinds of change.
 	if d.bad || c.kind < addVoter || c.kind > addLearner || !isRaftID(c.id) || c.role > assignObserver {
 		return change{}, nil, fmt.Errorf("invalid change of kind %d for %#x", c.kind, c.id)
 	}
@@ -267,6 +274,7 @@ func (ms membership) appendTo(b []byte) []byte {
 	return b
 }
 
+// hasTerms is a flag in the encoded number of roles. It is above maxMembers, so no valid number has this bit.
 const hasTerms = 1 << 13
 
 // maxMembers limits both decoding and joins.

@@ -67,8 +67,8 @@ const (
 	rejectedOtherQuorum rejectReason = 2
 	rejectedFull        rejectReason = 3
 	lastReason                       = rejectedFull
-	maxAddress                       = 1000
-	maxConfigured                    = 100
+	maxAddress                       = 1000 // bytes of a joiner's address
+	maxConfigured                    = 100  // configured controllers; also bounds other lists that peers can grow
 )
 
 // String describes the message deterministically.
@@ -108,7 +108,12 @@ func (m Message) String() string {
 	return head + fmt.Sprintf("reject id=%s reason=%d", formatID(c.id), c.reason)
 }
 
-// Marshal encodes the message deterministically.
+// Marshal encodes the message deterministically. It starts with a byte for the kind, and numbers are
+// uvarints.
+//
+// A raft message continues with the quorum id and raft's protobuf, to which the nonce and the log summary are
+// added as an extension. A control message continues with From, To, the quorum id, control.id and the fields
+// of its kind.
 func (m Message) Marshal() []byte {
 	if m.body != nil {
 		b := binary.AppendUvarint([]byte{msgRaft}, m.quorum)
@@ -255,6 +260,7 @@ func UnmarshalMessage(b []byte) (Message, error) {
 		if err := validBody(m.body); err != nil {
 			return Message{}, fmt.Errorf("quorum message of type %v: %w", m.body.GetType(), err)
 		}
+		// The extension has a nonce that is not 0, and then a log summary if any bytes remain.
 		if stamp, ok := takeExtension(m.body); ok {
 			if m.nonce = stamp.next(); len(stamp.b) > 0 {
 				m.log = stamp.logSummary()
@@ -272,6 +278,7 @@ func UnmarshalMessage(b []byte) (Message, error) {
 	switch c.kind {
 	case msgHello:
 		c.seen, c.voters = d.next(), d.nodes(maxConfigured)
+		// seen, if set, must be an id of the receiver.
 		if c.seen != 0 && (!isRaftID(c.seen) || nodeOf(c.seen) != m.To) {
 			d.fail()
 		}
@@ -292,13 +299,17 @@ func UnmarshalMessage(b []byte) (Message, error) {
 		c.nonce, c.voters = d.next(), d.nodes(maxMembers)
 	case msgResponse:
 		c.seen, c.nonce, c.response = d.next(), d.next(), d.response(c.id)
+		// seen is the querying node, which does not respond to itself.
 		if !isRaftID(c.seen) || nodeOf(c.seen) == nodeOf(c.id) {
 			d.fail()
 		}
 	default:
 		d.fail()
 	}
+	// sender says that c.id must be the sender's own id. The other kinds may be relayed, or are about the
+	// receiver.
 	sender := c.kind != msgJoin && c.kind != msgReject && c.kind != msgQuery && c.kind != msgResponse
+	// All bytes must have been decoded, the ids must be valid, and no node sends to itself.
 	if d.bad || len(d.b) > 0 || !isRaftID(c.id) || m.quorum != 0 && !isRaftID(m.quorum) || m.From == m.To || sender && nodeOf(c.id) != m.From {
 		return Message{}, fmt.Errorf("quorum message of kind %d and %d bytes is malformed", b[0], len(b))
 	}

@@ -7,18 +7,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Outsiders tracks the nodes that belong to another quorum than this node, or to none. It
-// finds voters that have returned with empty data directories, and a rebuilt quorum that
-// supersedes this node's.
+// Outsiders tracks the nodes that belong to another quorum than this node, or to none. It finds voters that
+// have returned with empty data directories, and a rebuilt quorum that supersedes this node's. A rebuilt
+// quorum is one that `pawl recover quorum` has created; its id has a Generation above 0. A log that ends at
+// bootstrapIndex has no entries.
 //
-// Such nodes may have no reason to send each other anything, so Outsiders sends notices. A
-// notice is a msgCommit with term 0, which every release reads and ignores. Its index is 1
-// if the sender's quorum has lost its majority.
+// Such nodes may have no reason to send each other anything, so Outsiders sends notices. Like every message,
+// a notice tells the receiver the id of the sender's quorum. It is a msgCommit with term 0, which every
+// release reads and ignores. Its index is 1 if the sender's quorum has lost its majority.
 type Outsiders struct {
 	quorum     *Quorum
 	seen       []outsider // at most one per node
 	successor  *Successor
-	announceAt clock.Instant
+	announceAt clock.Instant // when the next notices are due
 }
 
 // outsider describes the latest message of a node outside the quorum.
@@ -55,19 +56,26 @@ func (m Message) isNotice() bool {
 // Observe takes a message before the quorum does, and returns the response, if there is one.
 func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	q, sender, theirs := o.quorum, m.senderID(), ID(m.quorum)
+	// Ignore everything until this node's id is durable, and also relayed and misaddressed messages.
 	if !q.self.hasIdentity || sender == 0 || m.To != q.self.cfg.ID || m.From == q.self.cfg.ID {
 		return nil
 	}
 	o.record(m, now)
 	asksToJoin := m.control != nil && m.control.kind == msgJoin
 	switch {
+	// This node has saved JoinRecords and restarted, and has no log yet. The restart has lost the address of
+	// the member that they name, so ask the sender too.
 	case theirs == q.ID() && theirs.Generation() > 0 && q.self.lastIndex() == bootstrapIndex:
-		o.addContact(m.From) // the restart has lost the address of the member in JoinRecords
-	case theirs == q.ID() || theirs == 0:
+		o.addContact(m.From)
+	case theirs == q.ID() || theirs == 0: // the sender has no other quorum
+	// This node must leave its quorum for the sender's.
 	case theirs.Supersedes(q.ID()) && q.self.bootstrapped():
 		o.successor = &Successor{Node: m.From, quorum: theirs, contact: sender, self: q.self.id}
-	case theirs.Supersedes(q.ID()): // its members need not be configured controllers
+	// This node has no quorum, and asks to join the rebuilt one. Its members need not be configured
+	// controllers.
+	case theirs.Supersedes(q.ID()):
 		o.addContact(m.From)
+	// The sender's quorum is superseded, or the sender is looking for a leader: tell it this node's quorum.
 	case q.ID().Supersedes(theirs) || asksToJoin:
 		return []Message{o.notice(m.From, false)}
 	}
@@ -91,6 +99,7 @@ func (o *Outsiders) record(m Message, now clock.Instant) {
 	if m.isNotice() && m.control.index == 1 {
 		s.lostAt = now
 	}
+	// Only a raft message within this quorum shows that its sender is a member.
 	member := m.body != nil && s.quorum == o.quorum.ID()
 	if !member && len(o.seen) < maxMembers {
 		o.seen = append(o.seen, s)
@@ -123,7 +132,7 @@ func (o *Outsiders) Announce(now clock.Instant, registered func() []NodeID) (not
 		return nil
 	}
 	o.announceAt = now.Add(announceInterval)
-	if o.NextWake() != clock.Never {
+	if o.NextWake() != clock.Never { // this node leads a rebuilt quorum
 		for _, n := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.self.configured, q.self.contacts, registered())))) {
 			if _, member := q.self.members.newest(n); !member {
 				notices = append(notices, o.notice(n, false))
@@ -144,7 +153,7 @@ type Successor struct {
 	Node NodeID // one of its members
 
 	quorum        ID
-	contact, self uint64
+	contact, self uint64 // the raft ids of Node and of this node
 }
 
 // Successor returns the quorum that this node's must give way to, or nil.
@@ -173,6 +182,8 @@ func (o *Outsiders) Loss(now clock.Instant) *Loss {
 	q := o.quorum
 	var reported *Loss // by the lowest node id, so that the report does not alternate
 	for _, s := range o.seen {
+		// A recent notice of a lost majority counts, unless this node knows better: its quorum supersedes the
+		// sender's, or it is in the sender's quorum and has entries itself.
 		if o.recent(s.lostAt, now) && !q.ID().Supersedes(s.quorum) && (s.quorum != q.ID() || q.self.lastIndex() == bootstrapIndex) &&
 			(reported == nil || nodeOf(s.id) < reported.Survivor) {
 			reported = &Loss{Survivor: nodeOf(s.id), Majority: true}
@@ -197,6 +208,8 @@ func (o *Outsiders) ownLoss(now clock.Instant) *Loss {
 		node := nodeOf(id)
 		loss.Voters = append(loss.Voters, node)
 		newest, _ := q.self.members.newest(node)
+		// A voter is empty if its node was recently heard from under another raft id, or if it is an earlier
+		// incarnation of this very node.
 		returned := slices.ContainsFunc(o.seen, func(s outsider) bool { return nodeOf(s.id) == node && s.id != id && o.recent(s.at, now) })
 		if id != q.self.id && (returned || newest.id == q.self.id && node == q.self.cfg.ID) {
 			loss.Empty = append(loss.Empty, node)

@@ -6,7 +6,7 @@ import "github.com/pawlbroker/pawl/storage/assert"
 // commit in order, and none commits after an entry of a later term.
 type proposals struct {
 	pending    []proposal // by term, then in order of proposal
-	lastTicket Ticket
+	lastTicket Ticket     // the last id given to a caller, by which it recognizes the outcome
 }
 
 // proposal is an entry that this process has proposed and whose outcome is open.
@@ -41,6 +41,7 @@ func (p *proposals) complete(term Term, isChange bool) Ticket {
 		return 0
 	}
 	done := p.pending[0]
+	// Raft replaces a membership change that it rejects with an empty normal entry.
 	assert.That(done.isChange == isChange, "quorum: raft rejected a membership change")
 	p.pending = p.pending[1:]
 	return done.ticket

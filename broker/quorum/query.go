@@ -14,9 +14,11 @@ import (
 
 // session is what identifies this process to other nodes.
 type session struct {
-	// nonce is random and even, or 0 until every member is known to understand queries.
+	// nonce is a random number that tells this process from the node's earlier ones. It is even (see
+	// recovery.query), or 0 until every member is known to understand queries.
 	nonce uint64
-	// marksTerms is set once this node's own log has reached that feature level.
+	// marksTerms is set once this node's own log has reached the feature level of queries. As leader, the
+	// node then writes its nonce to the log in a term marker (terms.go).
 	marksTerms bool
 }
 
@@ -66,11 +68,14 @@ func (r *recovery) query(to NodeID, relayTo []NodeID, out *Out) {
 	r.self.sendControl(to, c, out)
 }
 
+// handleQuery responds to a query. A leader also relays it to the voters that the query names. query.id is
+// the querying node, which is not the sender if the query was relayed.
 func (r *recovery) handleQuery(m Message, out *Out) {
 	query, st := m.control, r.self.raft.BasicStatus()
 	if nodeOf(query.id) == r.self.cfg.ID {
 		return
 	}
+	// A query shows that the cluster has enabled recovery, unless it comes from another quorum.
 	if m.quorum == r.self.members.quorum || m.quorum == 0 || !r.self.bootstrapped() {
 		r.openSession()
 	}
@@ -90,14 +95,19 @@ func (r *recovery) handleQuery(m Message, out *Out) {
 	}
 }
 
+// handleResponse takes the response to a query. c.id is the responding node, and c.seen the querying one.
 func (r *recovery) handleResponse(m Message, out *Out) {
 	c := m.control
+	// The response is to a query that this node has relayed. Pass it back, unless it has been relayed once
+	// already.
 	if to := nodeOf(c.seen); to != r.self.cfg.ID {
 		if m.From == nodeOf(c.id) {
 			r.self.sendControl(to, c, out)
 		}
 		return
 	}
+	// Accept only responses to this process's own queries, and none after a fork. The nonce's low bit marks a
+	// late query.
 	if c.seen != r.self.id || !r.self.session.enabled() || c.nonce&^1 != r.self.session.nonce || r.forks.fork != nil {
 		return
 	}
@@ -108,7 +118,7 @@ func (r *recovery) handleResponse(m Message, out *Out) {
 		r.forks.checkLeader(&resp, out)
 	}
 	r.add(resp)
-	r.release = true
+	r.release = true // try again a leader's message that was held back for this response
 }
 
 // isOurs reports whether resp is about this node's quorum, or one that it may join.

@@ -55,7 +55,7 @@ var (
 //
 // Invariant: while a Save is outstanding, raft gets no messages and is not asked for a Ready.
 type Quorum struct {
-	// A component refers only to those above it.
+	// A component refers only to those above it, except that forks also refers to election.
 	self      *localNode
 	writer    *writer
 	proposals *proposals
@@ -69,7 +69,7 @@ type Quorum struct {
 	reconfig  *reconfigurer
 	sender    *sender
 
-	inbox           inbox
+	inbox           inbox      // messages that wait for the outstanding Save
 	reportedMembers membership // as of the latest Out.Members
 	started         bool       // Woken has been called
 	nextTick        clock.Instant
@@ -109,6 +109,8 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 	if err != nil {
 		return nil, err
 	}
+	// Without saved records this is a new data directory. It draws a new raft id, which the first Save
+	// stores.
 	if q.self.hasIdentity = p.id != 0; !q.self.hasIdentity {
 		p.id = raftID(cfg.ID, drawIncarnation(rng))
 		q.writer.initial = [][]byte{encodeIdentity(p.id)}
@@ -117,10 +119,15 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Quorum, error) 
 		return nil, fmt.Errorf("%w: node %d, this is node %d", ErrOtherNode, nodeOf(p.id), cfg.ID)
 	}
 	q.self.id = p.id
+	// A restarted node may have lost votes or entries, so it begins by querying the other voters
+	// (recovery.go).
 	if q.self.hasIdentity && cfg.RecoveryWait != 0 {
 		q.recovery.phase, q.recovery.blockedAt = querying, clock.Never
 	}
 	q.writer.savedHard = p.hard
+	// The only configured voter creates its quorum by itself. The initial snapshot goes into the first Save,
+	// and must be the second record, after the identity. If only the identity is saved, the snapshot is
+	// appended. If more is saved, all records are replaced.
 	if !p.bootstrapped() && slices.Equal(q.self.configured, []NodeID{cfg.ID}) {
 		p.snapshot = bootstrapSnapshot(initialMembership(q.self.id, []uint64{q.self.id}))
 		p.hard.term, p.hard.commit = max(p.hard.term, bootstrapTerm), bootstrapIndex
@@ -154,6 +161,7 @@ func (q *Quorum) NextWake() clock.Instant {
 // tick is skipped.
 func (q *Quorum) Woken(now clock.Instant, out *Out) {
 	q.self.now = now
+	// Issue again a Save that failed for lack of space.
 	if q.writer.saving != nil && now >= q.writer.retryAt {
 		q.writer.retryAt = clock.Never
 		out.Save = q.writer.saving.save
@@ -166,6 +174,8 @@ func (q *Quorum) Woken(now clock.Instant, out *Out) {
 		}
 		if now >= q.nextTick {
 			q.tick(out)
+			// Schedule the next tick. If that is already due, this call was late, and the ticks restart from
+			// now.
 			if q.nextTick = q.nextTick.Add(q.self.cfg.Tick); q.nextTick <= now {
 				q.nextTick = now.Add(q.self.cfg.Tick)
 			}
@@ -181,7 +191,7 @@ func (q *Quorum) tick(out *Out) {
 	q.recovery.tick(out)
 	if q.self.raft.BasicStatus().RaftState != raft.StateLeader {
 		q.election.tickFollower()
-		q.bootstrap.discover(out)
+		q.bootstrap.discover(out) // looks for a quorum to form or join, if needed
 		return
 	}
 	q.election.tickLeader()
@@ -198,15 +208,16 @@ func (q *Quorum) start(out *Out) {
 	switch {
 	case q.self.soleVoter():
 		check(q.self.raft.Campaign())
-	case len(q.writer.initial) > 0:
+	case len(q.writer.initial) > 0: // a new node must save its id before it sends anything
 		q.writer.saveIdentity(out)
 	default:
 		q.bootstrap.discover(out)
 	}
 }
 
-// Propose proposes data, which must not be empty, as an entry. Unless it returns an error, the
-// ticket appears exactly once in Out.Committed, Out.Lost or Out.Unknown.
+// Propose proposes data, which must not be empty, as an entry. It returns a ticket that identifies the
+// proposal. Unless it returns an error, the ticket appears exactly once in Out.Committed, Out.Lost or
+// Out.Unknown.
 func (q *Quorum) Propose(data []byte, out *Out) (Ticket, error) {
 	assert.That(len(data) > 0, "quorum: empty proposal")
 	if !q.Leading() {
@@ -230,18 +241,19 @@ func (q *Quorum) Saved(out *Out) {
 	assert.That(q.writer.saving != nil, "quorum: no save is outstanding")
 	s := q.writer.saving
 	q.writer.saving, q.writer.retryAt, q.self.hasIdentity = nil, clock.Never, true
+	// Take the step that was waiting for this Save.
 	switch {
 	case s.snapshot != nil:
 		q.self.compact(s.snapshot)
 	case s.bootstrap != nil:
 		q.bootstrap.finish(*s.bootstrap, out)
-	case s.reset:
+	case s.reset: // a failed bootstrap was abandoned, so start again without a quorum
 		check(q.self.load(savedState{id: q.self.id}, out))
 		q.bootstrap.discover(out)
 	case s.ready != nil:
 		q.self.storeReady(s.ready)
 		q.finishReady(s.ready, out)
-	default:
+	default: // only the identity was saved
 		q.bootstrap.discover(out)
 	}
 	q.run(out)

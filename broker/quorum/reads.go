@@ -11,7 +11,7 @@ type reads struct {
 	self *localNode
 
 	pending   []pendingRead // oldest first
-	context   uint64        // of the latest request; raft must never see one twice
+	context   uint64        // numbers the requests for raft, which must never see one twice
 	requested uint64        // requests passed to raft since the leader last changed
 }
 
@@ -20,8 +20,8 @@ type pendingRead struct {
 	ticket  Ticket
 }
 
-// ReadIndex starts a linearizable read. Unless it returns an error, the caller's ticket
-// appears exactly once in Out.Reads or Out.LostReads. Everything that any leader acknowledged
+// ReadIndex starts a linearizable read. ticket is the caller's id for it. Unless ReadIndex returns an error,
+// the ticket appears exactly once in Out.Reads or Out.LostReads. Everything that any leader acknowledged
 // before this call is at or below the read's index. A sole voter completes the read at once.
 func (q *Quorum) ReadIndex(ticket Ticket, out *Out) error {
 	if !q.Leading() {
@@ -43,7 +43,7 @@ func (r *reads) request(ticket Ticket) {
 	r.self.raft.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.context))
 }
 
-// complete completes the reads that raft has confirmed.
+// complete completes the reads that raft has confirmed. A confirmation also covers all earlier requests.
 func (r *reads) complete(states []raft.ReadState, out *Out) {
 	for _, s := range states {
 		context := binary.LittleEndian.Uint64(s.RequestCtx)

@@ -13,10 +13,11 @@ func (q *Quorum) run(out *Out) {
 	for q.writer.saving == nil {
 		q.drainInbox(out)
 		switch {
-		case q.writer.processQueued(out):
+		case q.writer.processQueued(out): // it has started a Save, or dropped an obsolete one
 		case q.self.raft.HasReady():
 			q.handleReady(q.self.raft.Ready(), out)
 		default:
+			// Raft is idle. Recovery or the leader's next membership change may give it more work.
 			q.reportChanges(out)
 			if q.advanceRecovery(out) {
 				continue
@@ -39,6 +40,7 @@ func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
 	switch {
 	case len(ready.Entries) > 0 || !raft.IsEmptySnap(ready.Snapshot):
 		q.writer.saveReady(ready, out)
+	// A new term or vote must be durable before a message reveals it. The exception is described below.
 	case q.writer.voteUnsaved() && !(q.self.soleVoter() && q.self.hard.vote == q.self.id && len(ready.Messages) == 0):
 		q.writer.saveReady(ready, out)
 	default:
@@ -72,7 +74,7 @@ func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 	q.self.applied, q.self.appliedTerm = Index(r.index), Term(r.term)
 	q.self.members = r.members
 	q.self.history = []membershipAt{{q.self.applied, q.self.members}}
-	if q.self.applied > bootstrapIndex {
+	if q.self.applied > bootstrapIndex { // the bootstrap snapshot has no data to restore
 		assert.That(len(out.Committed) == 0, "quorum: a snapshot after entries in one step")
 		out.Restore = &Snapshot{q.self.applied, r.data}
 	}
@@ -82,11 +84,12 @@ func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 // applyEntry passes a committed entry to the caller, with the ticket of its proposal.
 func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
 	assert.That(Index(e.GetIndex()) == q.self.applied+1, "quorum: gap in committed entries")
-	first := q.self.appliedTerm != Term(e.GetTerm())
+	first := q.self.appliedTerm != Term(e.GetTerm()) // the entry is the first of its term
 	q.self.applied, q.self.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
 	entry := Entry{Index: q.self.applied, Term: q.self.appliedTerm}
+	// A pending proposal of an earlier term can no longer commit.
 	out.Lost = q.proposals.dropBefore(q.self.appliedTerm, out.Lost)
-	q.self.recordTerm(e)
+	q.self.recordTerm(e) // in the term history, by which forks are detected
 	isChange := e.GetType() == raftpb.EntryConfChangeV2
 	if isChange {
 		q.reconfig.apply(e)
@@ -110,7 +113,7 @@ func (q *Quorum) reportChanges(out *Out) {
 		leader.Node = nodeOf(st.Lead)
 	}
 	if leader != q.self.leader {
-		q.reads.fail(out)
+		q.reads.fail(out) // no read survives a change of leader or term
 		q.self.leader = leader
 		q.self.warned = q.self.warned[:0]
 		q.reconfig.leaderChanged()
@@ -130,8 +133,8 @@ func (q *Quorum) reportChanges(out *Out) {
 	}
 }
 
-// advanceRecovery takes the next step of recovery, and reports whether raft may have new work.
-// Raft has none when it is called.
+// advanceRecovery takes the next step of a restarted member's recovery (recovery.go), and reports whether
+// raft may have new work. Raft has none when it is called, so it is safe to restart it.
 func (q *Quorum) advanceRecovery(out *Out) bool {
 	if q.forks.fork != nil || !q.started {
 		return false
@@ -145,6 +148,7 @@ func (q *Quorum) advanceRecovery(out *Out) bool {
 		return done
 	}
 	q.recovery.checkCaughtUp(out)
+	// Try again a leader's message that was held back until recovery or the fork check had a response.
 	held := q.recovery.releaseHeld()
 	if held != nil {
 		q.handleMessage(*held, out)

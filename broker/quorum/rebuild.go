@@ -23,7 +23,8 @@ const firstRebuiltNode = math.MaxInt32 - math.MaxUint16
 // ID identifies a quorum. It is 0 for a node that belongs to none.
 type ID uint64
 
-// Generation orders the rebuilds of a cluster's quorum. It is 0 for the original.
+// Generation orders the rebuilds of a cluster's quorum. It is 0 for the original. It is stored in the id's
+// incarnation bits.
 func (id ID) Generation() uint32 {
 	if id == 0 || nodeOf(uint64(id)) < firstRebuiltNode {
 		return 0
@@ -53,8 +54,8 @@ type SavedLog struct {
 	// Data is the snapshot's data, followed by that of each entry that has any.
 	Data [][]byte
 
-	id, term uint64
-	members  membership
+	id, term uint64     // the node's raft id and its current term
+	members  membership // at Last
 }
 
 // ReadSaved decodes the records that a Quorum has saved.
@@ -75,6 +76,7 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 		s.Data = append(s.Data, p.snapshot.data)
 	}
 	for _, e := range p.entries {
+		// A membership change. An invalid one is skipped, as on a running node.
 		if e.GetType() != raftpb.EntryNormal {
 			c, _, err := decodeChange(e.GetData())
 			check(err) // replay has validated it
@@ -108,6 +110,8 @@ const rebuildGap = 1 << 20
 func (s *SavedLog) Rebuild(generation uint32, data []byte) [][]byte {
 	ms := initialMembership(raftID(firstRebuiltNode+s.Node%(math.MaxUint16+1), generation), []uint64{s.id})
 	ms.roles = s.members.roles
+	// Give a role to each former voter and to this node, unless it has one. Former voters get the voter role.
+	// If this node was not one it gets the observer role, so that it is demoted once others vote.
 	for _, n := range append([]NodeID{s.Node}, s.Voters...) {
 		if _, assigned := ms.assignedRole(n); !assigned {
 			ms.roles = role{n, slices.Contains(s.Voters, n)}.addTo(ms.roles)

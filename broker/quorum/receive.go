@@ -23,6 +23,7 @@ const (
 // Received handles a message from another node.
 func (q *Quorum) Received(m Message, now clock.Instant, out *Out) {
 	q.self.now = now
+	// Drop misaddressed messages, and all messages until this node's raft id is durable.
 	if m.To != q.self.cfg.ID || m.From == q.self.cfg.ID || !q.self.hasIdentity {
 		return
 	}
@@ -38,7 +39,7 @@ func (q *Quorum) Received(m Message, now clock.Instant, out *Out) {
 	q.run(out)
 }
 
-// add queues a message, or drops it if the inbox is full.
+// add queues a message, or drops it if the inbox is full. A single message may exceed maxInboxBytes.
 func (b *inbox) add(m Message) {
 	size := 0
 	if m.body != nil {
@@ -72,15 +73,20 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 		q.handleControl(m, out)
 		return
 	}
+	// Drop a message for another incarnation of this node or from another quorum, and all messages while this
+	// node is about to abandon its quorum.
 	if m.body.GetTo() != q.self.id || q.writer.queuedReset || !q.sameQuorum(m, out) {
 		return
 	}
 	q.liveness.recordHeard(m.body.GetFrom())
+	// Raft does not see a message that comes from a leader known to be dead, that would make it panic, or
+	// that recovery or the fork check holds back. Nor does it see a rejection which shows that a member has
+	// lost acknowledged entries: rewind handles that by resetting the member's progress.
 	if q.election.fromDeadLeader(m.body) || !q.validInState(m.body) || !q.recovery.admit(m, out) || q.self.rewind(m.body, out) {
 		return
 	}
 	if m.body.GetType() == raftpb.MsgHeartbeat {
-		m.body = q.self.checkHeartbeat(m.body, out)
+		m.body = q.self.checkHeartbeat(m.body, out) // removes a commit index that this log may not match
 	}
 	if err := q.self.raft.Step(m.body); err != nil {
 		return // raft rejects responses of non-members; treat them as lost
@@ -92,7 +98,7 @@ func (q *Quorum) handleMessage(m Message, out *Out) {
 		q.election.preVoteReceived()
 	}
 	if t := m.body.GetType(); t == raftpb.MsgPreVote || t == raftpb.MsgVote {
-		q.self.sendCommitIndex(m, out)
+		q.self.sendCommitIndex(m, out) // the candidate may not know of a committed membership change
 	}
 }
 

@@ -137,7 +137,7 @@ func (s snapshotRecord) encode() []byte {
 func (s snapshotRecord) records(id uint64) [][]byte {
 	identity := encodeIdentity(id)
 	if len(s.members.terms) > 0 {
-		identity[1] = formatVersionTerms
+		identity[1] = formatVersionTerms // the version is the byte after the kind
 	}
 	return [][]byte{identity, s.encode()}
 }
@@ -194,6 +194,7 @@ func (p *savedState) last() (index, term uint64) {
 	return p.snapshot.index, p.snapshot.term
 }
 
+// add validates and applies one record. at is its position in the sequence, from 0.
 func (p *savedState) add(r []byte, at int) error {
 	if len(r) == 0 {
 		return fmt.Errorf("empty record")
@@ -269,6 +270,8 @@ func (p *savedState) addEntry(kind byte, term, index uint64, data []byte) error 
 	case index <= p.hard.commit:
 		return fmt.Errorf("entry %d overwrites a committed entry", index)
 	}
+	// Drop the entries from index on. The new entry's term must then lie between that of the entry before it
+	// and the current term.
 	p.entries = p.entries[:index-p.snapshot.index-1]
 	if _, before := p.last(); term < before || term > p.hard.term || term == 0 {
 		return fmt.Errorf("entry %d is of term %d, between terms %d and %d", index, term, before, p.hard.term)
@@ -339,6 +342,7 @@ type decoder struct {
 
 func (d *decoder) fail() { d.b, d.bad = nil, true }
 
+// next reads a uvarint. One that ends in a needless zero byte is not minimal, and is an error.
 func (d *decoder) next() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 || n > 1 && d.b[n-1] == 0 {

@@ -35,9 +35,10 @@ import (
 type recoveryPhase uint8
 
 const (
-	recovered  recoveryPhase = iota
-	querying                 // step 1; it has no effect until the session is enabled
-	catchingUp               // step 3
+	recovered recoveryPhase = iota
+	// querying is step 1. It has no effect until the feature level allows queries (session.enabled).
+	querying
+	catchingUp // step 3
 )
 
 // recovery runs the steps above, and responds to the queries of other nodes.
@@ -60,15 +61,17 @@ type recovery struct {
 }
 
 // add stores a node's latest response. A response is late if its query was sent two election timeouts after
-// the start. Every late response has all entries that this node may have helped to commit, so of two from
-// the same data directory the shorter log is kept, which is easier to catch up with. An early response may
-// lack an entry that was committed afterwards with an acknowledgement that this node has forgotten.
+// the start, and otherwise early.
 func (r *recovery) add(next response) {
 	at := slices.IndexFunc(r.responses, func(old response) bool { return nodeOf(old.id) == nodeOf(next.id) })
 	switch {
 	case r.phase == recovered:
 	case at >= 0:
 		old := r.responses[at]
+		// Every late response has all entries that this node may have helped to commit. So of two late ones
+		// from the same data directory, keep the shorter log, which is easier to catch up with. Never replace
+		// the log of a late response with that of an early one, which may lack an entry that was committed
+		// afterwards with an acknowledgement that this node has forgotten.
 		if old.id == next.id && old.quorum == next.quorum && old.late && (!next.late || old.log.last.before(next.log.last)) {
 			next.log = &logSummary{applied: next.log.applied, last: old.log.last}
 		}
@@ -108,8 +111,11 @@ type responseSummary struct {
 
 func (r *recovery) summarize() responseSummary {
 	f := responseSummary{voters: r.self.members.ids(true), applied: position{uint64(r.self.appliedTerm), uint64(r.self.applied)}, term: r.self.hard.term}
+	// A node with a forked log, or of another quorum or none, says nothing about terms and logs. It still
+	// counts as having responded, below.
 	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp response) bool { return resp.forked || !r.isOurs(&resp) })
 	for _, resp := range usable {
+		// Take the highest term, and the voters from the node that has applied the most.
 		if f.term = max(f.term, resp.term); resp.log.applied.index > f.applied.index {
 			f.voters, f.applied = resp.voters, resp.log.applied
 		}
@@ -136,7 +142,7 @@ func (r *recovery) summarize() responseSummary {
 	return f
 }
 
-// complete reports whether enough voters have responded.
+// complete reports whether enough voters have responded: all the others, or a majority to late queries.
 func (f responseSummary) complete() bool {
 	majority := len(f.voters)/2 + 1
 	return len(f.voters) > 0 && len(f.absent) == 0 || f.late >= majority
@@ -151,6 +157,7 @@ func (r *recovery) start(out *Out) {
 	}
 }
 
+// end finishes recovery, or skips it.
 func (r *recovery) end() { r.phase, r.responses = recovered, nil }
 
 // tick repeats the queries: to the absent voters at every tick, and to the others
@@ -168,15 +175,17 @@ func (r *recovery) tick(out *Out) {
 		r.queryVoters(again, out)
 	case r.phase == catchingUp && again && r.self.leader.Node == NoNode:
 		r.queryVoters(true, out)
-		// The voter with the best log must campaign, but may not know that it is a voter.
+		// The voter with the best log must campaign, but may not know that it is a voter. So tell it that the
+		// newest membership is committed.
 		if f := r.summarize(); r.self.lastPosition().before(f.best) {
 			r.self.sendControl(f.holder, &control{kind: msgCommit, id: r.self.id, index: f.applied.index, term: f.applied.term}, out)
 		}
 	}
 }
 
-// queryVoters asks the absent voters, or all. The configured controllers may know of
-// newer voters.
+// queryVoters asks the absent voters. If all is set it asks every voter, and also the configured controllers
+// and the contacts, which may know of newer voters. A known leader is always asked, because it relays the
+// query to the absent voters.
 func (r *recovery) queryVoters(all bool, out *Out) {
 	f := r.summarize()
 	nodes := slices.Clone(f.absent)
@@ -206,6 +215,8 @@ func (r *recovery) checkResponses(out *Out) (f responseSummary, done bool) {
 	if f.complete() {
 		return f, true
 	}
+	// The wait counts only while this node is a voter that would form a majority with those that have
+	// responded.
 	if !r.waitExpired(slices.Contains(f.voters, r.self.id) && f.responded >= len(f.voters)/2) {
 		return f, false
 	}
@@ -222,6 +233,7 @@ func (r *recovery) checkCaughtUp(out *Out) {
 	if f := r.summarize(); !r.self.lastPosition().before(f.best) {
 		r.end()
 	} else if r.waitExpired(r.self.leader.Node == NoNode) {
+		// The wait counts only while there is no leader to catch up from.
 		detail := fmt.Sprintf("voter %d has entries up to %d, and this node up to %d", f.holder, f.best.index, r.self.lastIndex())
 		r.self.warnWith(r.self.cfg.ID, warnWaitExpired, detail, out)
 		r.end()
@@ -238,7 +250,8 @@ func (r *recovery) releaseHeld() *Message {
 	return held
 }
 
-// waitExpired reports whether the node has been blocked for Config.RecoveryWait.
+// waitExpired starts or continues the wait if blocked is set, and otherwise cancels it. It reports whether
+// the node has been blocked for Config.RecoveryWait without interruption.
 func (r *recovery) waitExpired(blocked bool) bool {
 	if r.blockedAt = min(r.blockedAt, r.self.now); !blocked {
 		r.blockedAt = clock.Never
@@ -256,9 +269,13 @@ func (r *recovery) waitDeadline() clock.Instant {
 // rejoin is step 2. The term is saved before raft's next message is sent.
 func (r *recovery) rejoin(f responseSummary) {
 	assert.Reached("quorum: restarted member rejoined")
+	// Record a vote for this node itself, so that it cannot vote for another in a term in which it may have
+	// voted. That is needless in the bootstrap term, which has no election, and if a vote in that term is
+	// already saved.
 	if f.term > bootstrapTerm && (f.term > r.self.hard.term || r.self.hard.vote == raft.None) {
 		r.self.hard.term, r.self.hard.vote = f.term, r.self.id
 	}
+	// Raft reads its term and vote only when it starts.
 	check(r.self.startRaft(&r.self.members))
 	r.phase, r.blockedAt, r.release = catchingUp, clock.Never, true
 }
@@ -277,6 +294,7 @@ func (r *recovery) mayCampaign() bool { return r.self.isVoter() && r.mayElect(r.
 
 // admit reports whether recovery and the fork check let a raft message through.
 func (r *recovery) admit(m Message, out *Out) bool {
+	// A nonce shows that the sender has enabled recovery, so this node does too.
 	if m.nonce != 0 {
 		r.openSession()
 	}
@@ -285,24 +303,28 @@ func (r *recovery) admit(m Message, out *Out) bool {
 	}
 	switch m.body.GetType() {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
+		// A leader's message waits until the leader has passed the fork check and step 1 is over.
 		if r.forks.isVerified(m) && !r.isQuerying() {
 			return true
 		}
 		r.hold(m, out)
 		return false
 	case raftpb.MsgPreVote, raftpb.MsgVote:
+		// A candidate must be far enough ahead for step 3. If it has sent a summary of its log, that must not
+		// contradict a committed entry.
 		if r.mayElect(position{m.body.GetLogTerm(), m.body.GetIndex()}) && (m.log == nil || r.forks.keepsCommitted(m.log)) {
 			return true
 		}
-		r.self.sendCommitIndex(m, out)
+		r.self.sendCommitIndex(m, out) // as for every vote request; see commit_index.go
 		return false
-	case raftpb.MsgTimeoutNow:
+	case raftpb.MsgTimeoutNow: // a leadership transfer, which makes this node campaign
 		return r.mayCampaign()
 	}
 	return !r.isQuerying()
 }
 
-// hold keeps a leader's message and queries the leader, at most once per tick.
+// hold keeps a leader's message in place of any earlier one. It also queries that leader, at most once per
+// tick.
 func (r *recovery) hold(m Message, out *Out) {
 	if r.held = &m; r.self.now < r.queryFrom {
 		return

@@ -20,15 +20,19 @@ import (
 // entry there, it rejects the index and keeps its own commit index.
 func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
 	st, commit := n.raft.BasicStatus(), m.GetCommit()
+	// The heartbeat is stale, or commits nothing new.
 	if m.GetTerm() < st.GetTerm() || commit <= st.GetCommit() {
 		return m
 	}
+	// An entry of the leader's own term can only have come from that leader.
 	if term, err := n.store.Term(commit); err == nil && term == m.GetTerm() {
 		return m
 	}
 	if last := n.lastIndex(); commit > last {
 		n.warnWith(n.cfg.ID, warnLostOwnEntries, fmt.Sprintf("acknowledged entry %d, but the log ends at %d", commit, last), out)
 	}
+	// Respond as if an append at that index had failed, which makes the leader rewind. stamp wraps the raft
+	// message.
 	out.Messages = append(out.Messages, n.stamp(&raftpb.Message{
 		Type: raftpb.MsgAppResp.Enum(), From: m.To, To: m.From, Term: m.Term,
 		Reject: new(true), Index: &commit, RejectHint: new(min(commit, n.lastIndex())),
@@ -46,11 +50,13 @@ func (n *localNode) rewind(m *raftpb.Message, out *Out) bool {
 	}
 	st, id := n.raft.BasicStatus(), m.GetFrom()
 	p, ok := n.progress(id)
+	// Only the leader of m's term rewinds, and only for a member whose match index covers the rejected one.
+	// Any other rejection is raft's normal probing.
 	if st.RaftState != raft.StateLeader || st.GetTerm() != m.GetTerm() || !ok || p.Match == 0 || m.GetIndex() > p.Match {
 		return false
 	}
 	assert.Reached("quorum: match index of a member reset")
-	if m.GetRejectHint() < m.GetIndex() {
+	if m.GetRejectHint() < m.GetIndex() { // the member's log ends before the index
 		n.warnWith(nodeOf(id), warnLostEntries, fmt.Sprintf("acknowledged entry %d, but has at most %d", p.Match, m.GetRejectHint()), out)
 	}
 	n.resetProgress(id)

@@ -24,9 +24,9 @@ type Status struct {
 // MemberStatus is a member's replication progress and liveness.
 type MemberStatus struct {
 	Member
-	Match  Index // the last entry that it is known to have
-	Lag    uint64
-	Active bool // it was heard from within an election timeout
+	Match  Index  // the last entry that it is known to have
+	Lag    uint64 // the committed entries that it lacks
+	Active bool   // it was heard from within an election timeout
 	// Heard is the time of its last message, and CaughtUp when it last had every committed
 	// entry, to within a tick. Each is -1 if unknown.
 	Heard, CaughtUp clock.Instant
@@ -132,5 +132,6 @@ func (q *Quorum) Missing(now clock.Instant) []Absence {
 			consider(m.Node, h.heardAt)
 		}
 	}
+	// A node may be listed with two incarnations.
 	return slices.CompactFunc(missing, func(a, b Absence) bool { return a.Node == b.Node })
 }

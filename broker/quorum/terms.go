@@ -32,13 +32,16 @@ func (h termHistory) after(e *raftpb.Entry) (termHistory, bool) {
 		check(err) // validated when it was received or read
 		next.nonce = c.nonce
 	}
+	// next.nonce is 0 unless e is a term marker.
 	sameTerm := len(h) > 0 && h[len(h)-1].term == next.term
 	switch {
+	// An ordinary entry adds nothing to a term that is listed, and cannot start a history.
 	case next.nonce == 0 && (sameTerm || len(h) == 0):
 		return h, false
+	// A marker replaces its term's element with one that has the nonce, and the same first index.
 	case sameTerm:
 		h, next.first = h[:len(h)-1], h[len(h)-1].first
-	case len(h) == maxTerms:
+	case len(h) == maxTerms: // a new term displaces the oldest
 		h = h[1:]
 	}
 	return append(slices.Clip(h), next), true
@@ -61,6 +64,7 @@ func (h termHistory) knownFrom() uint64 {
 // term has had two leaders in them.
 func (h termHistory) agrees(other termHistory, index uint64) bool {
 	from := max(h.knownFrom(), other.knownFrom())
+	// Walk both histories in the order of their terms.
 	for len(h) > 0 || len(other) > 0 {
 		var only termStart // a term that one log lacks
 		switch {
@@ -69,6 +73,8 @@ func (h termHistory) agrees(other termHistory, index uint64) bool {
 		case len(h) == 0 || other[0].term < h[0].term:
 			only, other = other[0], other[1:]
 		default:
+			// Both logs have this term. It must start at the same index, and have the same nonce if both have
+			// its marker.
 			a, b := h[0], other[0]
 			if a.first != b.first || a.nonce != b.nonce && a.nonce != 0 && b.nonce != 0 {
 				return false
@@ -76,6 +82,8 @@ func (h termHistory) agrees(other termHistory, index uint64) bool {
 			h, other = h[1:], other[1:]
 			continue
 		}
+		// A term that one log lacks is a difference if it starts within the compared range. Before from, it
+		// may just have been dropped from a full history.
 		if from <= only.first && only.first <= index {
 			return false
 		}
@@ -142,6 +150,8 @@ func (n *localNode) lastPosition() position {
 	return position{term, n.lastIndex()}
 }
 
+// summary describes this node's log. The membership has the term history only up to the applied index, so the
+// later entries are added to it.
 func (n *localNode) summary() *logSummary {
 	s := &logSummary{position{uint64(n.appliedTerm), uint64(n.applied)}, n.lastPosition(), n.members.terms}
 	for _, e := range n.unapplied() {

@@ -65,11 +65,14 @@ type transfers struct {
 // can read them.
 func (q *Quorum) EnableSnapshotChunks() { q.transfers.enabled = true }
 
+// sendSnapshot sends a MsgSnap, in place of any transfer to the same member. It goes as one message if it is
+// small or chunks are not enabled.
 func (t *transfers) sendSnapshot(m Message, out *Out) {
 	to, snapshot := m.body.GetTo(), m.body.GetSnapshot()
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
 	if limit := t.self.cfg.SnapshotChunkBytes; !t.enabled || limit == 0 || len(snapshot.GetData()) <= limit {
-		// If it is lost, the follower rejects the next append and gets another.
+		// Tell raft at once that it has arrived. If it is lost, the follower rejects the next append and gets
+		// another.
 		t.self.raft.ReportSnapshot(to, raft.SnapshotFinish)
 		out.Messages = append(out.Messages, m)
 		return
@@ -82,13 +85,16 @@ func (t *transfers) sendSnapshot(m Message, out *Out) {
 
 func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
 	end := min(s.offset+uint64(t.self.cfg.SnapshotChunkBytes), s.id.size)
-	data := s.data[s.offset:secret.Boundary(s.data, int(end))] // the flight recorder redacts each chunk alone
+	// Boundary extends the chunk so that it does not split a credential, because the flight recorder redacts
+	// each chunk alone.
+	data := s.data[s.offset:secret.Boundary(s.data, int(end))]
 	t.self.sendControl(nodeOf(s.to), &control{kind: msgChunk, id: t.self.id, chunk: chunk{id: s.id, offset: s.offset, data: data}}, out)
 }
 
 // handleChunk stores and acknowledges a chunk. After the last it returns the whole MsgSnap.
 func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 	c, in := m.control.chunk, &t.incoming
+	// Accept chunks only from the current leader, in its term.
 	if st := t.self.raft.BasicStatus(); st.Lead != m.control.id || st.GetTerm() != c.id.term {
 		return Message{}, false
 	}
@@ -99,6 +105,7 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 		*in = incomingSnapshot{id: c.id}
 	}
 	in.idleTicks = 0
+	// A chunk at any other offset is not stored, but its acknowledgement tells the leader where to continue.
 	if c.offset == uint64(len(in.data)) {
 		in.data = append(in.data, c.data...)
 	}
@@ -108,6 +115,7 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 		return Message{}, false
 	}
 	*in = incomingSnapshot{}
+	// A snapshot that is corrupt, or is not the sender's MsgSnap, is dropped like a lost message.
 	if uint64(crc32.ChecksumIEEE(data)) != c.id.checksum {
 		return Message{}, false
 	}
@@ -118,6 +126,8 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 	return Message{}, false
 }
 
+// handleChunkAck continues a transfer at the offset that the follower needs, or finishes it. It ignores an
+// acknowledgement that is not for the chunk in flight.
 func (t *transfers) handleChunkAck(c *control, out *Out) {
 	ack := c.chunk
 	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == c.id && s.id == ack.id && s.offset == ack.offset })
@@ -164,6 +174,7 @@ func (d *decoder) chunk(ack bool) chunk {
 	if c.id.size > math.MaxInt32 || c.offset >= c.id.size || c.next > c.id.size {
 		d.fail()
 	}
+	// A chunk must have data, and an acknowledgement must have none.
 	if c.data = slices.Clone(d.bytes(c.id.size - c.offset)); ack != (len(c.data) == 0) {
 		d.fail()
 	}

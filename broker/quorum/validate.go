@@ -24,6 +24,7 @@ func validBody(m *raftpb.Message) error {
 		return fmt.Errorf("%w: index %d, committed %d, hint %d", errInvalidMessage, m.GetIndex(), m.GetCommit(), m.GetRejectHint())
 	case len(m.GetResponses()) > 0 || m.GetVote() != 0:
 		return fmt.Errorf("%w: local storage message", errInvalidMessage)
+	// Only an append has entries, and only a MsgSnap has a snapshot.
 	case len(m.GetEntries()) > 0 && m.GetType() != raftpb.MsgApp || m.GetSnapshot() != nil && m.GetType() != raftpb.MsgSnap:
 		return fmt.Errorf("%w: %d entries", errInvalidMessage, len(m.GetEntries()))
 	}
@@ -37,6 +38,7 @@ func validBody(m *raftpb.Message) error {
 		}
 		return err
 	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp:
+		// Raft reads a heartbeat's context, if there is one, as a 64-bit count of read requests.
 		if n := len(m.GetContext()); n != 0 && n != 8 {
 			return fmt.Errorf("%w: a context of %d bytes", errInvalidMessage, n)
 		}
@@ -88,11 +90,15 @@ func (q *Quorum) validInState(m *raftpb.Message) bool {
 		// A node that belongs to no quorum does not vote.
 		return q.self.bootstrapped()
 	case raftpb.MsgTimeoutNow:
+		// Only the current leader can transfer leadership, and only to a voter.
 		st := q.self.raft.BasicStatus()
 		return st.Lead == m.GetFrom() && st.GetTerm() == m.GetTerm() && q.self.isVoter()
 	case raftpb.MsgAppResp:
+		// A follower cannot acknowledge more than this log has.
 		return m.GetReject() || m.GetIndex() <= q.self.lastIndex()
 	case raftpb.MsgHeartbeatResp:
+		// The context confirms that many of the leader's read requests in this term, so it cannot exceed the
+		// number that were made.
 		c := m.GetContext()
 		return len(c) == 0 || q.Leading() && Term(m.GetTerm()) == q.self.leader.Term && binary.LittleEndian.Uint64(c) <= q.reads.requested
 	}

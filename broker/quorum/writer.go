@@ -55,6 +55,7 @@ func (w *writer) processQueued(out *Out) bool {
 		w.queuedBootstrap = nil // a leader's snapshot came first
 	case w.queuedBootstrap != nil:
 		w.saveBootstrap(out)
+	// A compaction waits until saveReady has saved the vote and the initial records.
 	case w.queuedSnapshot != nil && !w.voteUnsaved() && len(w.initial) == 0:
 		w.saveCompaction(out)
 	default:
@@ -72,7 +73,7 @@ func (w *writer) voteUnsaved() bool {
 func (w *writer) saveReady(ready raft.Ready, out *Out) {
 	s := &Save{Records: w.initial, Replace: w.initialReplaces}
 	w.initial, w.initialReplaces = nil, false
-	last := w.self.lastIndex()
+	last := w.self.lastIndex() // the last index that is durable before this Save's entries
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		snapshot, err := snapshotRecordOf(ready.Snapshot)
 		check(err)
@@ -124,6 +125,8 @@ func (w *writer) saveCompaction(out *Out) {
 	w.startSave(&pendingSave{save: s, snapshot: c}, out)
 }
 
+// saveBootstrap replaces the saved records with the identity and a snapshot of the queued initial membership.
+// It keeps any term and vote that this node already has.
 func (w *writer) saveBootstrap(out *Out) {
 	ms := *w.queuedBootstrap
 	w.queuedBootstrap = nil

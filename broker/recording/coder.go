@@ -85,7 +85,7 @@ func (c *coder) fixed(p []byte) {
 	}
 }
 
-// bytes codes a byte string, and distinguishes nil from empty. A decoded slice aliases the
+// bytes codes a byte string as its length, which is -1 for nil, and its content. A decoded slice aliases the
 // recording.
 func (c *coder) bytes(p *[]byte) {
 	n := len(*p)
@@ -138,6 +138,8 @@ func (c *coder) log(id *storage.LogID) {
 	number(c, &id.Partition)
 }
 
+// view codes a view of a log as an outline, which has its offsets and sizes but no records. The outline holds
+// only the difference from the log's previous view.
 func (c *coder) view(id storage.LogID, v *storage.View) {
 	before := c.views[id]
 	if !c.reading {
@@ -174,7 +176,8 @@ func (c *coder) batch(b *record.Batch) {
 		}
 		*b = make(record.Batch, n)
 	}
-	if c.fixed((*b)[:record.HeaderSize]); b.Control() { // the node reads transaction markers
+	// Code the header. A control batch is coded in full, because the node reads transaction markers.
+	if c.fixed((*b)[:record.HeaderSize]); b.Control() {
 		c.fixed((*b)[record.HeaderSize:])
 	}
 }
@@ -194,11 +197,12 @@ type recordedError struct {
 func (e *recordedError) Error() string   { return e.text }
 func (e *recordedError) Unwrap() []error { return e.is }
 
-// Error kinds that follow the indexes of sentinels.
+// An error is recorded with a list of kinds, one for each error that it matches. A kind is an index into
+// sentinels, or one of these, which are followed by their details.
 const (
-	isCode = len(sentinels) + iota
-	isDamage
-	isRegion
+	isCode   = len(sentinels) + iota // a Kafka error code; used if nothing else matches
+	isDamage                         // a *storage.DamageError
+	isRegion                         // a *storage.RegionError
 )
 
 // err codes an error, which may be nil, as its message and the errors that it matches.
@@ -209,6 +213,8 @@ func (c *coder) err(err *error) {
 	}
 }
 
+// someErr codes an error that is not nil. Each case serves both directions: when encoding, it takes the
+// details from *err; when decoding, *err is nil and the coder fills them in. Only decoding uses e.is.
 func (c *coder) someErr(err *error) {
 	e := &recordedError{}
 	var kinds []int

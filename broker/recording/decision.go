@@ -35,7 +35,9 @@ func (e tap) Submit(j job.Job) {
 	e.r.env.Disk.Submit(j)
 }
 
-// job encodes the fields of a job that its checksum covers.
+// job encodes the fields of a job that its checksum covers. For an append, those are the batch headers and
+// the options. For any other job they are its key and its description, and the data that the description
+// omits.
 func (c *coder) job(j job.Job) {
 	dir, inner := job.Unwrap(j)
 	if dir != 0 {
@@ -99,6 +101,8 @@ func (e tap) Reply(to broker.Caller, resp wire.Response) {
 		if err := f.Append(0, body); err != nil {
 			c.err(&err)
 		}
+		// A hole is where the host sends records from a file. The checksum covers their position, not their
+		// content.
 		c.fixed(f.Bytes)
 		for i := range f.Holes {
 			c.region(&f.Holes[i].Region)
@@ -124,7 +128,7 @@ func (e tap) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	c := e.sum()
 	number(c, &to)
 	number(c, &id)
-	c.head(req)
+	c.head(req) // the API key, version and body, without credentials
 	e.finishOutput(kindCall)
 	e.r.env.Peers.Call(to, id, req)
 }
@@ -164,7 +168,7 @@ func stateOf(n *broker.Node) uint32 {
 		number(&c, &s.OnDisk)
 		number(&c, &s.LogEnd)
 		number(&c, &s.ProducerHash)
-		number(&c, &s.Parked)
+		number(&c, &s.Parked) // the number of delayed fetches
 	}
 	return crc32.Checksum(c.b, castagnoli)
 }

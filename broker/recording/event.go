@@ -35,7 +35,8 @@ func kindOf(ev broker.Event) kind {
 	return kindShutdown
 }
 
-// event encodes ev, or decodes an event of kind k into it.
+// event encodes ev, or decodes an event of kind k into it. When decoding, the type assertions fail and yield
+// a zero event to fill in.
 func (c *coder) event(k kind, ev *broker.Event) {
 	switch k {
 	case kindRequest:
@@ -88,6 +89,7 @@ func (c *coder) request(r *broker.Request) {
 	c.origin(r)
 	c.body(&r.Body)
 	list(c, &r.Produce, func(e *wire.ProduceEntry) {
+		// An entry has either a valid batch, with what validation found out about it, or an error.
 		if c.err(&e.Err); e.Err == nil {
 			c.batch(&e.Batch)
 			number(c, &e.Facts.MinTimestamp)
@@ -111,6 +113,8 @@ type origin struct {
 	port      int32
 }
 
+// origin codes a flag that says whether r has the origin of the previous request, c.from, and the fields only
+// if it has not.
 func (c *coder) origin(r *broker.Request) {
 	o := origin{r.ClientID, r.Context(), r.Peer, r.Forwarded, r.Host, r.Port}
 	same := o == c.from
@@ -151,6 +155,7 @@ func (c *coder) head(m message) (key, version int16, p []byte) {
 	return key, version, p
 }
 
+// body codes a Kafka request.
 func (c *coder) body(body *kmsg.Request) {
 	key, version, p := c.head(*body)
 	if c.reading && !c.bad {
@@ -161,6 +166,7 @@ func (c *coder) body(body *kmsg.Request) {
 	}
 }
 
+// response codes a Kafka response.
 func (c *coder) response(resp *kmsg.Response) {
 	key, version, p := c.head(*resp)
 	if !c.reading || c.bad {
@@ -179,8 +185,8 @@ func (c *coder) response(resp *kmsg.Response) {
 // The kinds of response in a peer's reply.
 const (
 	noResponse = iota
-	aResponse
-	aFetched
+	aResponse  // a kmsg.Response
+	aFetched   // a *wire.Fetched: a Fetch response, of which only the batch headers are kept
 )
 
 func (c *coder) peerReply(r *broker.PeerReply) {
@@ -196,6 +202,7 @@ func (c *coder) peerReply(r *broker.PeerReply) {
 	case isFetched:
 		what = aFetched
 	}
+	// When decoding, number sets the variable to the recorded kind before the switch tests it.
 	switch number(c, &what); what {
 	case noResponse:
 	case aResponse:
@@ -234,12 +241,13 @@ func (c *coder) fetched(f *wire.Fetched) {
 	})
 }
 
-// result codes the result of a job. The job is recorded only by its key, since the
-// replayed node submits it again.
+// result codes the result of a job: its error, and the fields that this type of job sets. The job is recorded
+// only by its key (see jobKey), since the replayed node submits it again.
 func (c *coder) result(r *job.Result) {
 	key := keyOf(job.In(r.Dir, r.Job), r.Early)
 	c.jobKey(&key)
 	if c.reading {
+		// Find the job among those that the replayed node has submitted.
 		if r.Job, r.Dir, r.Early = c.jobs.take(key), key.dir, key.early; r.Job == nil {
 			c.fail()
 			return
@@ -260,7 +268,7 @@ func (c *coder) result(r *job.Result) {
 	case job.RaiseStart:
 		c.view(j.Log, &r.View)
 	case job.Delete:
-		delete(c.views, j.Log)
+		delete(c.views, j.Log) // views are coded relative to the log's previous one
 	case job.Read:
 		c.region(&r.Region)
 		list(c, &r.Aborted, func(a *storage.AbortedTxn) {
@@ -338,7 +346,8 @@ func (c *coder) repairProgress(p *storage.RepairProgress) {
 	number(c, &p.WrittenBytes)
 }
 
-// repairCopy records only the length of the batches, which are read as zeros.
+// repairCopy codes the batches that a ReadCopy job has read to repair another replica. Only their length is
+// recorded, and they decode as zeros.
 func (c *coder) repairCopy(p *storage.Copy) {
 	n := len(p.Batches)
 	if number(c, &n); c.reading && (n < 0 || n > wire.MaxPlainFrame) {
@@ -352,6 +361,7 @@ func (c *coder) repairCopy(p *storage.Copy) {
 	number(c, &p.ReachEpoch)
 }
 
+// recovered codes the result of storage recovery at startup, which may be nil.
 func (c *coder) recovered(p **storage.Recovered) {
 	there := *p != nil
 	if c.flag(&there); !there {

@@ -105,9 +105,10 @@ const (
 // Recorder wraps a node and records its events and outputs.
 type Recorder struct {
 	*broker.Node
-	env  broker.Env
-	w    io.Writer
-	c    coder
+	env broker.Env
+	w   io.Writer
+	c   coder // encodes the current event and its outputs
+	// The times of the previous event.
 	now  clock.Instant
 	wall record.Timestamp
 
@@ -144,6 +145,7 @@ func newRecorder(w io.Writer, h Head, env broker.Env) *Recorder {
 	r := &Recorder{env: env, w: w, now: h.Now, wall: h.Wall}
 	r.c.views = map[storage.LogID]storage.View{}
 	env.Rand = rand.New(rand.NewPCG(h.Seed[0], h.Seed[1]))
+	// The node's outputs pass through tap, which records each and forwards it to the real Env, r.env.
 	env.Disk, env.Network, env.Log, env.Stop = tap{r}, tap{r}, tap{r}, r.stop
 	if !h.Alone {
 		env.Peers = tap{r}
@@ -157,8 +159,9 @@ func (r *Recorder) Step(ev broker.Event) {
 	r.step(kindOf(ev), ev, func() { r.Node.Step(ev) })
 }
 
-// step records an event, calls handle, and records the outputs. The event is encoded
-// first, because the node may modify it.
+// step records an event, calls handle, and records the outputs. The event is encoded first, because the node
+// may modify it. The outputs are added to r.c while handle runs, and everything is written at once
+// afterwards.
 func (r *Recorder) step(k kind, ev broker.Event, handle func()) {
 	if r.failed {
 		handle()
@@ -169,6 +172,7 @@ func (r *Recorder) step(k kind, ev broker.Event, handle func()) {
 	if k != kindStart {
 		r.c.event(k, &ev)
 	}
+	// The write is deferred so that it also happens if the node panics. The step then ends with kindCrash.
 	done := false
 	defer func() {
 		if !done {
@@ -178,6 +182,7 @@ func (r *Recorder) step(k kind, ev broker.Event, handle func()) {
 		r.failed = err != nil
 	}()
 	handle()
+	// Checksum the state when the countdown ends, and once the node has stopped.
 	if r.left--; r.left <= 0 || r.stopped {
 		r.left = max(stateEvery, stateEveryPartition*r.Image().PartitionCount())
 		r.appendOutput(kindState, stateOf(r.Node))
@@ -185,7 +190,8 @@ func (r *Recorder) step(k kind, ev broker.Event, handle func()) {
 	done = true
 }
 
-// times encodes or decodes the time since the previous event, and advances now and wall.
+// times encodes or decodes the time since the previous event, and advances now and wall. at is used only when
+// encoding.
 func (c *coder) times(now *clock.Instant, wall *record.Timestamp, at broker.Clock) {
 	var later clock.Instant
 	var wallLater record.Timestamp

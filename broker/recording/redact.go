@@ -18,9 +18,9 @@ import (
 // appendRedacted encodes a message without its credentials.
 func appendRedacted(b []byte, m message) []byte {
 	switch m := m.(type) {
-	case *wire.QuorumMessages:
+	case *wire.QuorumMessages: // metadata log entries may hold SCRAM credentials
 		return secret.Redact(m.AppendTo(b))
-	case *wire.Repair:
+	case *wire.Repair: // carries user records, which are never recorded
 		redacted := *m
 		redacted.Copy.Batches = make([]byte, len(m.Copy.Batches))
 		return redacted.AppendTo(b)
@@ -45,6 +45,8 @@ func appendRedacted(b []byte, m message) []byte {
 		})
 		return redacted.AppendTo(b)
 	case *kmsg.EnvelopeRequest: // only ever an output
+		// The forwarded request starts with its API key. It is zeroed as a whole, which is safe because an
+		// output is only checksummed, never decoded.
 		if len(m.RequestData) >= 2 && mayHaveSecrets(kmsg.Key(binary.BigEndian.Uint16(m.RequestData))) {
 			redacted := *m
 			redacted.RequestData = make([]byte, len(m.RequestData))

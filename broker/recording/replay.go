@@ -70,11 +70,11 @@ func Replay(r io.Reader, trace func(h Head, at clock.Instant, text string)) (Out
 type player struct {
 	Outcome
 	node       *Recorder
-	c          coder // reads the recording
-	wall       record.Timestamp
-	pending    pendingJobs
-	rerecorded []byte          // the Recorder's output for the current event
-	outputs    []func() string // descriptions of the current event's outputs
+	c          coder            // reads the recording
+	wall       record.Timestamp // of the current event
+	pending    pendingJobs      // submitted by the replayed node, and awaiting their recorded results
+	rerecorded []byte           // the Recorder's output for the current event
+	outputs    []func() string  // descriptions of the current event's outputs
 	trace      func(h Head, at clock.Instant, text string)
 }
 
@@ -107,7 +107,8 @@ func (p *player) head() error {
 	return err
 }
 
-// step replays one event.
+// step replays one event. It decodes the event and passes it to the node, whose Recorder writes the event and
+// the node's outputs to p.rerecorded. Both must equal the recorded bytes.
 func (p *player) step() error {
 	recorded := p.c.b
 	k := kind(p.c.take(1)[0])
@@ -116,11 +117,12 @@ func (p *player) step() error {
 	if k != kindStart {
 		p.c.event(k, &ev)
 	}
+	// The first event, and no other, must be the start.
 	if p.c.bad || (k == kindStart) != (p.node == nil) {
 		return fmt.Errorf("%w: event %d", ErrMalformed, p.Events)
 	}
 	p.emit(ev.String())
-	event := recorded[:len(recorded)-len(p.c.b)]
+	event := recorded[:len(recorded)-len(p.c.b)] // the bytes that were just decoded
 	p.outputs = p.outputs[:0]
 	p.handle(ev)
 	for _, text := range p.outputs {
@@ -173,7 +175,8 @@ func (p *player) handle(ev broker.Event) {
 // outputSize is the encoded size of an output: its kind and checksum.
 const outputSize = 5
 
-// leadingOutputs returns the encoded outputs at the start of b.
+// leadingOutputs returns the encoded outputs at the start of b. The kinds from kindJob on are outputs.
+// kindCrash has no checksum, and ends them.
 func leadingOutputs(b []byte) []byte {
 	n := 0
 	for n < len(b) && kind(b[n]) >= kindJob && kind(b[n]) < kindCrash && len(b)-n >= outputSize {
@@ -185,6 +188,7 @@ func leadingOutputs(b []byte) []byte {
 	return b[:n]
 }
 
+// count adds an event and its matching outputs to the Outcome.
 func (p *player) count(outputs []byte) {
 	p.Events++
 	for ; len(outputs) >= outputSize; outputs = outputs[outputSize:] {
@@ -196,7 +200,8 @@ func (p *player) count(outputs []byte) {
 	}
 }
 
-// difference describes the first output of a step that differs from the recording.
+// difference describes the first output of a step that differs from the recording. want and got must differ.
+// Kind 0, which prints as "nothing", stands for an output that one of them lacks.
 func (p *player) difference(want, got []byte) string {
 	first := func(b []byte) (kind, []byte) {
 		if len(b) == 0 {

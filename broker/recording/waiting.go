@@ -9,8 +9,9 @@ import (
 )
 
 // A jobKey identifies the pending job that a result belongs to, so that a recording need not store the job.
-// An I/O queue (job.Lane) completes its jobs in order, so the queue alone usually suffices. Reads also need
-// their ticket. An early result of an append, which precedes its sync, needs the log and the offset range.
+// Most I/O queues (job.Lane) complete their jobs in order, so the directory and the queue suffice. Jobs of
+// the queue job.Reads complete in any order, and also need their ticket, the id that the submitter gave them.
+// An early result of an append, which precedes its sync, needs the log and the offset range [from, next).
 type jobKey struct {
 	dir    job.Dir
 	lane   job.Lane
@@ -19,9 +20,10 @@ type jobKey struct {
 	from   record.Offset
 	next   record.Offset
 	ticket job.Ticket
-	loads  bool // loads have a separate ticket sequence
+	loads  bool // it is a job.Load, whose tickets are numbered separately
 }
 
+// keyOf returns the key of a job's early or final result. j is nil while a result is being decoded.
 func keyOf(j job.Job, early bool) jobKey {
 	if j == nil {
 		return jobKey{}
@@ -57,6 +59,8 @@ func keyOf(j job.Job, early bool) jobKey {
 	return n
 }
 
+// jobKey encodes or decodes the fields of a key that its queue uses. The directory and the queue share one
+// number.
 func (c *coder) jobKey(n *jobKey) {
 	queue := uint8(n.dir)*job.Lanes + uint8(n.lane)
 	number(c, &queue)

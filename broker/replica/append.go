@@ -16,13 +16,12 @@ type pendingAppend struct {
 	willFail bool // an append was rejected while this one was in flight, so this one will be too
 }
 
-// Produce assigns offsets to a client's batch, in place, and returns its base offset. The
-// caller must submit the batches to the disk at once and in order, and report each result
-// with Written or Rejected.
+// Produce assigns offsets to a client's batch, in place, and returns its base offset. The caller must submit
+// the batches to the disk at once and in order, and report each result with Written or Rejected.
 //
-// Unless Produce returns an error, ticket comes back in exactly one Done. If committed is
-// set (acks=all), that happens when the batch is committed; otherwise when it is synced
-// locally.
+// ticket is the caller's id for this produce. Unless Produce returns an error, it comes back in exactly one
+// entry of Out.Done. If committed is set (acks=all), that happens when the batch is committed; otherwise when
+// it is synced locally.
 func (r *Replica) Produce(b record.Batch, committed bool, ticket Ticket) (record.Offset, error) {
 	if !r.Leads() {
 		return 0, ErrNotLeader
@@ -99,6 +98,7 @@ func (r *Replica) Show(next record.Offset) {
 func (r *Replica) Written(now clock.Instant, out *Out) {
 	assert.That(len(r.appends) > 0 && !r.appends[0].willFail, "replica: synced append was not in flight")
 	if r.leaderState != nil {
+		// Followers that have reached the old synced offset were caught up until this moment.
 		r.leaderState.markCaughtUp(r.synced, now)
 	}
 	r.synced = r.appends[0].next
@@ -116,6 +116,8 @@ func (r *Replica) Written(now clock.Instant, out *Out) {
 // again before retryAt.
 func (r *Replica) Rejected(err error, retryAt clock.Instant, out *Out) record.Offset {
 	assert.That(len(r.appends) > 0, "replica: rejected append was not in flight")
+	// Only the first failure rolls back. The appends that it marks are just removed when their results
+	// arrive.
 	if !r.appends[0].willFail {
 		assert.Reached("replica: append rejected")
 		for i := range r.appends {
@@ -159,11 +161,11 @@ func (r *Replica) advanceHighWatermark(out *Out) {
 	switch {
 	case r.role == leading && r.truncating:
 		// Synced records may be about to be truncated.
-	case r.role == leading && r.leaderState == nil:
+	case r.role == leading && r.leaderState == nil: // it has no followers
 		committed = r.synced
 	case r.role == leading:
 		committed = r.leaderState.highWatermark(r.synced, r.highWatermark)
-	case r.role == following && r.followerState.matched:
+	case r.role == following && r.followerState.matched: // its log is a prefix of the leader's
 		committed = min(r.followerState.leaderHW, r.synced)
 	}
 	if committed > r.highWatermark {

@@ -105,19 +105,22 @@ func (r *Replica) Judge(offset record.Offset, last record.LeaderEpoch) (Judgemen
 	if offset > r.visible && offset <= r.logEnd {
 		return Unsure, Divergence{}
 	}
+	// Find the leader's largest epoch that is at most last, and where it ends in the leader's log.
 	epoch, end := r.epoch, r.visible
 	switch {
 	case last == record.NoEpoch: // an empty log is a prefix of every log
 	case last < r.epoch:
 		epoch, end = r.endOf(last, r.visible)
 	}
+	// The logs diverge if the leader lacks the follower's last epoch, or the follower has more records of it.
 	if last > epoch || end < offset {
 		return Diverges, Divergence{epoch, end}
 	}
 	return Agrees, Divergence{}
 }
 
-// CommonEnd returns the offset from which this log differs from the leader's.
+// CommonEnd returns the offset from which this log differs from the leader's: where the diverging epoch ends
+// in this log or in the leader's, whichever is lower.
 func (r *Replica) CommonEnd(d Divergence) record.Offset {
 	_, end := r.endOf(d.Epoch, r.logEnd)
 	return min(end, d.End)
@@ -136,6 +139,7 @@ func (r *Replica) Diverged(d Divergence) (end record.Offset, losesCommitted bool
 		return 0, false, fmt.Errorf("leader's epoch %d ends at offset %d, which leaves nothing to truncate at log end offset %d, epoch %d", d.Epoch, d.End, r.logEnd, r.lastEpoch())
 	}
 	losesCommitted = end < r.highWatermark
+	// The next fetch must check again that the logs match.
 	r.truncating, r.followerState.matched = true, false
 	return end, losesCommitted, nil
 }

@@ -14,8 +14,8 @@ type followerState struct {
 	matched bool
 	// leaderHW is the greatest high watermark received from the leader, or -1.
 	leaderHW record.Offset
-	// firstLeaderHW is the first one received. It cannot reflect this follower's progress
-	// reports, which start later.
+	// firstLeaderHW is the first high watermark received in this epoch. It cannot reflect this follower's
+	// progress reports, which start later.
 	firstLeaderHW record.Offset
 	// reported is the synced offset in the last progress report, or nothingReported.
 	reported record.Offset
@@ -33,6 +33,7 @@ func newFollowerState() *followerState {
 	return &followerState{leaderHW: -1, reported: nothingReported, resendAt: clock.Never}
 }
 
+// reviewAt returns when the follower's next timer is due: a report to resend, or the end of a pause.
 func (f *followerState) reviewAt(truncating bool) clock.Instant {
 	at := clock.Never
 	if f.matched && !truncating {
@@ -77,6 +78,7 @@ func (r *Replica) Fetches(from metadata.NodeID, epoch record.LeaderEpoch) bool {
 // because it does not apply to the records that will be truncated (KAFKA-14704).
 func (r *Replica) Agreed(highWatermark record.Offset, out *Out) {
 	f := r.followerState
+	// Mark the logs as matching, and remember the first high watermark of this epoch.
 	if f.matched = true; f.leaderHW < 0 {
 		f.firstLeaderHW = highWatermark
 	}
@@ -92,14 +94,13 @@ func (r *Replica) Pause(until clock.Instant) {
 	}
 }
 
-// Progress returns the synced offset that a follower should report to its leader now. It
-// returns false if no report is due.
+// Progress returns the synced offset that a follower should report to its leader now, and records it as sent.
+// It returns false if no report is due.
 //
-// Reports can be lost, so the follower repeats one until it is in the ISR and the
-// leader's high watermark has reached its offset and risen in this epoch, which proves
-// that the leader received a report. On an idle partition the high watermark never rises.
-// There the follower backs off exponentially, and stops when the interval reaches
-// Node.MaxLag, after which the leader would do without the report.
+// Reports can be lost, so the follower repeats one until it is in the ISR and the leader's high watermark has
+// reached its offset and risen in this epoch, which proves that the leader received a report. On an idle
+// partition the high watermark never rises. There the follower backs off exponentially, and stops when the
+// interval reaches Node.MaxLag, after which the leader would do without the report.
 func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, ok bool) {
 	f := r.followerState
 	if f == nil || !f.matched || r.truncating {
@@ -109,16 +110,19 @@ func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, o
 	if r.synced != f.reported {
 		f.sendCount = 0
 	}
-	// The leader appears to need no report, so repetitions back off by a factor of four.
+	// committed means that the follower is in the ISR and all its synced records are committed. The leader
+	// then appears to need no report, so each repetition waits four times as long, up to 4^8 times
+	// Node.Retry.
 	if committed {
 		wait <<= 2 * min(f.sendCount, 8)
 	}
 	switch {
-	case r.synced != f.reported:
+	case r.synced != f.reported: // a new offset is reported at once
+	// The leader has received a report, or the backoff has reached its limit: stop repeating.
 	case committed && (f.leaderHW > f.firstLeaderHW || wait >= n.MaxLag):
 		f.resendAt = clock.Never
 		return 0, false
-	case f.resendAt != clock.Never && now < f.resendAt:
+	case f.resendAt != clock.Never && now < f.resendAt: // the repetition is not due yet
 		return 0, false
 	}
 	f.reported, f.resendAt = r.synced, now.Add(wait)

@@ -32,8 +32,8 @@ type Decision uint8
 const (
 	// Refused means that the controller rejected the proposal and changed nothing.
 	Refused Decision = iota
-	// Outdated means that the controller has a newer partition state, which will arrive
-	// with the metadata. That state may be the proposed one.
+	// Outdated means that the controller has a newer partition state, which will arrive with the metadata.
+	// That state may be the proposed one, so this is also the outcome of an accepted proposal.
 	Outdated
 	// Unanswered means that no response arrived. The proposal may have been accepted.
 	Unanswered
@@ -50,7 +50,9 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 	if ls == nil || r.truncating || ls.proposalInFlight || now < ls.retryAt {
 		return
 	}
-	change := ls.outcomeUnknown // any accepted proposal resolves the unknown outcome
+	// If an earlier proposal may have been accepted, propose even an unchanged ISR. Any accepted proposal
+	// raises the partition epoch, which ends the uncertainty.
+	change := ls.outcomeUnknown
 	for i := range ls.followers {
 		f := &ls.followers[i]
 		change = change || f.inSync && r.shouldRemove(f, n, now) || !f.inSync && r.canJoin(f, n, now)
@@ -59,17 +61,20 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 		return
 	}
 	p := &Proposal{LeaderEpoch: r.epoch, Epoch: r.partitionEpoch, ISR: make([]Member, 0, len(ls.followers)+1)}
+	// The ISR is listed in assignment order. followers omits the leader, which goes before the first follower
+	// whose position in the assignment exceeds its index in followers.
 	self := Member{n.Self, n.Epoch}
 	placed := false
 	for i := range ls.followers {
 		f := &ls.followers[i]
-		if !placed && int(f.position) > i { // the leader precedes f in the assignment
+		if !placed && int(f.position) > i {
 			p.ISR, placed = append(p.ISR, self), true
 		}
+		// Leave out the members that are being removed, and the others that cannot join.
 		if f.inSync && r.shouldRemove(f, n, now) || !f.inSync && !r.canJoin(f, n, now) {
 			continue
 		}
-		f.proposedAdd = f.proposedAdd || !f.inSync
+		f.proposedAdd = f.proposedAdd || !f.inSync // the high watermark waits for it from now on
 		p.ISR = append(p.ISR, Member{f.node, r.brokerEpochOf(f, n)})
 	}
 	if !placed {
@@ -95,8 +100,10 @@ func (r *Replica) shouldRemove(f *followerProgress, n *Node, now clock.Instant) 
 	return (f.durable < r.synced || r.leaderState.excludedForFullDisk(f, n)) && now >= r.removeAt(f, n)
 }
 
-// removeAt returns the time from which a follower that stays behind may be removed from
-// the ISR.
+// removeAt returns the time from which a follower that stays behind may be removed from the ISR. That is
+// MaxLag after it was last caught up or this replica became leader, whichever is later. For a follower with a
+// corrupt log (lost) or a full disk, MaxLag does not apply. None is removed within electionGrace of the
+// election, while the former leader may still serve reads under its lease.
 func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
 	if f.lost || r.leaderState.excludedForFullDisk(f, n) {
 		return r.leaderState.since.Add(electionGrace)
@@ -121,7 +128,8 @@ func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool 
 		(f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag))
 }
 
-// Decided reports the outcome of a proposal. Only the epochs of p are used.
+// Decided reports the outcome of a proposal. It never changes the ISR: an accepted proposal takes effect when
+// the new partition state arrives, through Assigned. Only the epochs of p are used.
 func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, out *Out) {
 	ls := r.leaderState
 	if ls == nil || !ls.proposalInFlight || p.LeaderEpoch != r.epoch || p.Epoch != r.partitionEpoch {
@@ -138,7 +146,7 @@ func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, o
 			ls.followers[i].proposedAdd = ls.followers[i].proposedAdd && ls.outcomeUnknown
 		}
 		ls.retryAt = now.Add(n.Retry)
-	case Outdated:
+	case Outdated: // wait longer, since the newer state should arrive and make a retry needless
 		ls.outcomeUnknown, ls.retryAt = true, now.Add(4*n.Retry)
 	case Unanswered:
 		assert.Reached("replica: no response to an ISR change")
@@ -157,16 +165,20 @@ func (r *Replica) leaderReviewAt(n *Node) clock.Instant {
 	at := clock.Never
 	for i := range ls.followers {
 		f := &ls.followers[i]
+		// A member that is behind or has a full disk becomes due for removal.
 		if f.inSync && (f.durable < r.synced || ls.excludedForFullDisk(f, n)) && !ls.proposalInFlight {
 			at = min(at, max(r.removeAt(f, n), ls.retryAt))
 		}
+		// A follower outside the ISR that was keeping up stops holding back the high watermark.
 		if f.holdsHW && !f.inSync && f.durable < r.synced {
 			at = min(at, f.caughtUpAt.Add(n.MaxLag))
 		}
+		// A follower can be added as soon as the backoff after a failed proposal ends.
 		if !f.inSync && !ls.proposalInFlight && ls.retryAt > 0 && r.canJoin(f, n, ls.retryAt) {
 			at = min(at, ls.retryAt)
 		}
 	}
+	// A proposal whose outcome is unknown is followed by another.
 	if ls.outcomeUnknown && !ls.proposalInFlight {
 		at = min(at, ls.retryAt)
 	}
