@@ -16,6 +16,7 @@ func init() {
 			if r.Version < 8 {
 				return r.Group, nil
 			}
+			// Key sees the parts that Split returns, each of which has exactly one group.
 			return r.Groups[0].Group, nil
 		},
 		Split: func(r *kmsg.OffsetFetchRequest) []*kmsg.OffsetFetchRequest {
@@ -24,7 +25,9 @@ func init() {
 			}
 			return coordination.SplitBy(r, func(r *kmsg.OffsetFetchRequest) *[]kmsg.OffsetFetchRequestGroup { return &r.Groups })
 		},
-		Merge:    func(whole, part *kmsg.OffsetFetchResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
+		Merge: func(whole, part *kmsg.OffsetFetchResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
+		// OffsetFetch reports the runtime's COORDINATOR_NOT_AVAILABLE as NOT_COORDINATOR, which consumers
+		// expect from this API and retry.
 		MapError: replaceError(wire.ErrCoordinatorNotAvailable, wire.ErrNotCoordinator),
 	})
 }
@@ -66,7 +69,8 @@ func (s *Shard) fetchSingleGroup(body *kmsg.OffsetFetchRequest, resp *kmsg.Offse
 	return resp
 }
 
-// fetchOffsets returns the response for one group.
+// fetchOffsets returns the response for req, one group of the request body. A nil topic list asks for all
+// of the group's offsets. The group validates the member only if req names one (KIP-848).
 func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
 	g := kmsg.NewOffsetFetchResponseGroup()
 	g.Group = req.Group
@@ -92,6 +96,7 @@ func (s *Shard) fetchOffsets(body *kmsg.OffsetFetchRequest, req *kmsg.OffsetFetc
 		t, err := s.topicOf(byID, a.TopicID, a.Topic)
 		for j, index := range a.Partitions {
 			result.Partitions[j] = fetchOffset(o, t, index, body.RequireStable)
+			// An unknown topic id is an error. An unknown topic name just has no offsets.
 			if byID && t == nil {
 				result.Partitions[j].ErrorCode = wire.Code(err)
 			}
@@ -106,6 +111,8 @@ func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchRespons
 	if o == nil {
 		return topics
 	}
+	// Each element of o.topics holds a range of a topic's partitions. The elements of one topic are
+	// adjacent, and share one entry of the response.
 	for i := range o.topics {
 		t, ok := s.image.Topic(o.topics[i].name)
 		if !ok {
@@ -116,6 +123,7 @@ func (s *Shard) fetchAll(o *groupOffsets, stable bool) []kmsg.OffsetFetchRespons
 		}
 		result := &topics[len(topics)-1]
 		for j := range o.topics[i].partitions {
+			// Skip the offsets that were committed for a deleted topic of the same name.
 			if c := &o.topics[i].partitions[j]; c.belongsTo(t) {
 				result.Partitions = append(result.Partitions, fetchOffset(o, t, c.index, stable))
 			}

@@ -26,8 +26,9 @@ type TxnRecords struct {
 type pendingOffset struct {
 	committedOffset
 	producer record.ProducerID
-	// superseded means that a later record of the key has taken effect. Compaction
-	// keeps that record, so this one must lose even if its marker comes last.
+	// superseded means that a later record of the same key (group, topic and partition) has taken effect.
+	// Compaction keeps that record, so this offset must not replace it, even if this transaction commits
+	// last.
 	superseded bool
 }
 
@@ -51,6 +52,7 @@ func (s *Shard) ReplayTransactional(id record.ProducerID, control bool, r Record
 	if !isOffsetKey(r.Key) {
 		return fmt.Errorf("%w: transactional record is not an offset commit", errUnknownKey)
 	}
+	// The decoded strings share memory with the argument and are retained below, hence the clone.
 	k, keyErr := decodeOffsetKey(slices.Clone(r.Key))
 	c, valueErr := decodeOffset(r.Value)
 	if err := cmp.Or(keyErr, valueErr); err != nil {
@@ -61,6 +63,8 @@ func (s *Shard) ReplayTransactional(id record.ProducerID, control bool, r Record
 	if o.unstable == nil {
 		o.unstable = map[topicPartition][]pendingOffset{}
 	}
+	// A transaction has at most one pending offset per key. A repeated commit replaces the earlier one and
+	// goes to the end of the list, which is in log order.
 	if i := o.pendingOf(tp, id); i >= 0 {
 		o.unstable[tp] = slices.Delete(o.unstable[tp], i, i+1)
 	} else {
@@ -70,7 +74,7 @@ func (s *Shard) ReplayTransactional(id record.ProducerID, control bool, r Record
 	return nil
 }
 
-// pendingOf returns the position of a producer's pending offset, or -1.
+// pendingOf returns the index in o.unstable[tp] of a producer's pending offset, or -1. o may be nil.
 func (o *groupOffsets) pendingOf(tp topicPartition, id record.ProducerID) int {
 	if o == nil {
 		return -1
@@ -90,8 +94,11 @@ func (s *Shard) endTransaction(id record.ProducerID, commit bool) {
 		pending := o.unstable[tp]
 		if commit && !pending[i].superseded {
 			s.putOffset(k, pending[i].committedOffset)
+			// The offsets of other open transactions that precede this one in the log can no longer take
+			// effect.
 			supersede(pending[:i])
 		}
+		// Remove the offset. pending still has its old length, so 1 means that none is left.
 		if o.unstable[tp] = slices.Delete(pending, i, i+1); len(pending) == 1 {
 			s.removePending(k)
 		}
@@ -99,7 +106,8 @@ func (s *Shard) endTransaction(id record.ProducerID, commit bool) {
 	delete(s.pendingTxns, id)
 }
 
-// removePending drops all pending offsets of a key.
+// removePending drops all pending offsets of a key. If the group then has neither pending nor committed
+// offsets, it also removes the group's entry from s.offsets.
 func (s *Shard) removePending(k offsetKey) {
 	o := s.offsets[k.group]
 	if o == nil {

@@ -24,9 +24,12 @@ const (
 
 func encodeOffsetKey(k offsetKey) []byte {
 	key := kmsg.OffsetCommitKey{Version: offsetKeyVersion, Group: k.group, Topic: k.topic, Partition: k.partition}
+	// The capacity is the encoded size: the version, two length-prefixed strings and the partition.
 	return key.AppendTo(make([]byte, 0, 2+2+len(k.group)+2+len(k.topic)+4))
 }
 
+// isOffsetKey reports whether b is the key of an offset commit. A key starts with a 16-bit version that
+// identifies the record type, and versions 0 and 1 both mean an offset commit.
 func isOffsetKey(b []byte) bool { return len(b) >= 2 && binary.BigEndian.Uint16(b) <= offsetKeyVersion }
 
 // decodeOffsetKey returns a key whose strings share memory with b. Clone them to keep them.

@@ -15,18 +15,19 @@ import (
 type groupOffsets struct {
 	topics []topicOffsets // sorted by name and block
 
-	// emptySince is when the group lost its last member. It is 0 if the shard knows of no such time. It
-	// is the constant never while the node cannot trust its wall clock, until an expiry check sets it.
-	// It is transient, so the state hash (Shard.Sum) ignores it.
+	// emptySince is when the group lost its last member, from which the retention of its offsets counts. It
+	// is 0 if the shard knows of no such time. If the node could not trust its wall clock at that moment,
+	// it is the maximum timestamp (the constant never) until an expiry check sets it. It is transient, so
+	// the state hash (Shard.Sum) ignores it.
 	emptySince record.Timestamp
 
 	// unstable holds the offsets of open transactions, in log order (KIP-447).
 	unstable map[topicPartition][]pendingOffset
 }
 
-// topicOffsets holds the offsets of one block of partitions of a topic name. Blocks are small,
-// so that an insertion is cheap. After a topic is recreated, a block may mix offsets of several
-// topic ids until the old ones are tombstoned.
+// topicOffsets holds the offsets of one block of a topic name. A block is a range of 64 consecutive
+// partition indexes. Blocks are small, so that an insertion is cheap. After a topic is recreated, a block
+// may mix offsets of several topic ids until the old ones are tombstoned.
 type topicOffsets struct {
 	name       string
 	block      int32             // blockOf of every index in partitions
@@ -90,6 +91,8 @@ func (s *Shard) offsetsOf(group string) *groupOffsets {
 	return o
 }
 
+// putOffset stores c as the committed offset of k. It copies those strings of k that it retains, since they
+// may share memory with a record.
 func (s *Shard) putOffset(k offsetKey, c committedOffset) {
 	o := s.offsetsOf(k.group)
 	i, ok := o.find(k.topic, k.partition)
@@ -112,6 +115,8 @@ func (s *Shard) putOffset(k offsetKey, c committedOffset) {
 	s.cleanup.stats.Committed++
 }
 
+// removeOffset deletes the committed offset of k, if there is one, and then its block and the group's entry
+// in s.offsets if they have become empty.
 func (s *Shard) removeOffset(k offsetKey) {
 	o := s.offsets[k.group]
 	i, ok := o.find(k.topic, k.partition)
@@ -165,6 +170,8 @@ func (o *groupOffsets) find(topic string, index int32) (int, bool) {
 	return low, false
 }
 
+// find returns the position of a partition in t.partitions, or where to insert it, and whether it exists.
+// The index must belong to t's block.
 func (t *topicOffsets) find(index int32) (int, bool) {
 	// A block usually has no holes, and then the index gives the position.
 	if i := int(index - t.block<<blockBits); i < len(t.partitions) && t.partitions[i].index == index {
@@ -209,6 +216,7 @@ func (s *Shard) tombstoneAllOffsets(group string, out *Out) {
 			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, t.name, t.partitions[j].index})})
 		}
 	}
+	// A key that also has a committed offset got its tombstone above.
 	for _, tp := range o.unstablePartitions() {
 		if o.get(tp.topic, tp.index) == nil {
 			out.Records = append(out.Records, Record{Key: encodeOffsetKey(offsetKey{group, tp.topic, tp.index})})
@@ -218,7 +226,7 @@ func (s *Shard) tombstoneAllOffsets(group string, out *Out) {
 
 // sumOffsets returns a hash of all committed and pending offsets.
 func (s *Shard) sumOffsets() uint64 {
-	h := fnv(14695981039346656037)
+	h := fnv(14695981039346656037) // the offset basis of FNV-1a
 	for _, id := range slices.Sorted(maps.Keys(s.offsets)) {
 		if o := s.offsets[id]; len(o.topics)+len(o.unstable) > 0 {
 			h = o.sumPending(o.sum(h.str(id)))
@@ -241,7 +249,7 @@ func (o *groupOffsets) sum(h fnv) fnv {
 	return h
 }
 
-// fnv is FNV-1a.
+// fnv is the state of a 64-bit FNV-1a hash. Its methods return the state after a value has been added.
 type fnv uint64
 
 func (h fnv) num(v int64) fnv {

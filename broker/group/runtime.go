@@ -36,9 +36,10 @@ func (r *runtimeShard) Replay(e coordination.Entry) error {
 	if e.Txn != nil {
 		return r.groups.ReplayTransactional(e.Txn.ProducerID, e.Txn.Control, Record(e.Record))
 	}
-	// While loading, record timestamps tell when a consumer group became empty. Using them can make
-	// offsets expire earlier, which installing a release must not do by itself, so it needs a feature
-	// level.
+	// ReplayAt learns from the timestamps of loaded records when a consumer group became empty, which
+	// starts the retention of its offsets. Replay would count from the load instead. Offsets can therefore
+	// expire earlier with ReplayAt. Installing a release must not cause that by itself, so it needs a
+	// feature level.
 	if s := r.groups; !s.loaded && s.image.FeatureLevel() >= metadata.LevelCleanup {
 		return s.ReplayAt(Record(e.Record), e.Timestamp)
 	}
@@ -68,7 +69,8 @@ func (r *runtimeShard) Wake(at coordination.Moment, fx *coordination.Effects) {
 	r.flush(fx)
 }
 
-// flush moves the output of an operation to fx.
+// flush moves the output of an operation from r.out to fx. It splits plain records into as many batches as
+// the size limit requires, with one write for each. Every transactional batch is one write.
 func (r *runtimeShard) flush(fx *coordination.Effects) {
 	for _, batch := range Batches(r.out.Records, r.groups.maxBatchBytes()) {
 		fx.Writes = append(fx.Writes, coordination.Write{Records: runtimeRecords(batch)})

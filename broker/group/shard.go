@@ -52,7 +52,7 @@ type Shard struct {
 
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
 
-	// types has the groups of every type, in the order in which they finish loading. An id
+	// types has the groups of every type, in the order in which Loaded starts them. An id
 	// belongs to two types only until the records that convert its group are replayed.
 	types []groupType
 	// classic and consumer are the entries of types, for the code of those two protocols.
@@ -106,6 +106,8 @@ func (s *Shard) ReplayAt(r Record, written record.Timestamp) error {
 		return err
 	}
 	key, err := decodeKey(r.Key)
+	// The groupKey record holds the group epoch, and the last member's departure rewrites it. So if the
+	// group turns out to be empty, the last such timestamp is when it became empty.
 	if k, ok := key.(consumerKey); ok && k.kind == groupKey {
 		s.consumer[k.group].epochTimestamp = written
 	}
@@ -140,6 +142,7 @@ func (s *Shard) NextWake() clock.Instant { return s.timer.Next() }
 // Wake runs the timers that are due. It stops once their records fill half a batch, and leaves
 // the remaining timers to the next call.
 func (s *Shard) Wake(at Moment, out *Out) {
+	// size is the bytes of the first seen records of out.Records.
 	for size, seen := 0, 0; size <= s.cfg.MaxRecordBytes/2; {
 		t, ok := s.timer.Due(at.Now)
 		if !ok {

@@ -14,6 +14,8 @@ func (s *Shard) shrink() {
 		t.shrink()
 	}
 	s.offsets = resized(s.offsets)
+	// Move the timers to a new heap, earliest first. Every timer is due at clock.Never, so Due removes and
+	// returns the earliest.
 	var pending timers
 	for s.timer.Len() > 0 {
 		at := s.timer.Next()

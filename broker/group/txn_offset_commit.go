@@ -21,9 +21,12 @@ func init() {
 	})
 }
 
-// txnOffsetCommit writes offsets that stay pending until the transaction's marker. The
-// caller has verified the transaction.
+// txnOffsetCommit writes offsets that stay pending until the transaction's marker. The caller has verified
+// that this partition of __consumer_offsets is part of the producer's open transaction.
 func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOffsetCommitRequest, at Moment, out *Out) {
+	// commit, which OffsetCommit also uses, builds the records without writing them, and puts the error of
+	// each partition in result. It takes the outcome of the member's validation, and returns an error only
+	// if the whole request is rejected.
 	plain, result := plainCommit(req), &kmsg.OffsetCommitResponse{}
 	records, err := s.commit(plain, result, s.validateTxnCommit(plain, at), at)
 	resp := &kmsg.TxnOffsetCommitResponse{Version: req.Version}
@@ -34,6 +37,7 @@ func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOff
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+	// Older clients do not know these two errors.
 	if req.Version < txnTopicIDVersion && (errors.Is(err, wire.ErrStaleMemberEpoch) || errors.Is(err, wire.ErrGroupNotFound)) {
 		err = wire.ErrIllegalGeneration
 	}
@@ -48,7 +52,7 @@ func (s *Shard) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOff
 	out.reply(c, resp)
 }
 
-// failKnownPartitions sets err for the partitions that exist.
+// failKnownPartitions sets err for the partitions that exist. The others keep their unknown-topic error.
 func failKnownPartitions(resp *kmsg.TxnOffsetCommitResponse, err error) {
 	for _, t := range resp.Topics {
 		for i, p := range t.Partitions {
