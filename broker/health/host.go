@@ -23,7 +23,8 @@ const (
 	Columns // the number of columns
 )
 
-// SeriesNames returns the name of each column. The first five are rates per second.
+// SeriesNames returns the name of each column. A series is the values of one column over time. The first
+// five are rates per second.
 func SeriesNames() [Columns]string {
 	return [...]string{"bytes_in", "bytes_out", "records_in", "requests", "request_errors", "produce_p99_us", "sync_p99_us",
 		"disk_used_bytes", "disk_free_bytes", "log_bytes", "leaders", "replicas", "under_replicated", "consumer_lag", "connections"}
@@ -46,7 +47,8 @@ type Options struct {
 	State        []byte // the last Output.State of the previous process, if any
 }
 
-// Output is what a node's monitor gives its host after each evaluation. It is immutable.
+// Output is what a node's monitor gives its host after each periodic evaluation of the cluster's health. It
+// is immutable.
 type Output struct {
 	Status *Status
 	// Rows and Events are new since the last Output.
@@ -56,8 +58,8 @@ type Output struct {
 	State []byte
 
 	// Undelivered and Announced are set only on the notifier, the one node that sends notifications.
-	// Undelivered repeats each notification until a HostReport confirms it. Announced has the firing and
-	// recently resolved alerts.
+	// Undelivered is for the webhook, and repeats each notification until a HostReport confirms it.
+	// Announced is for Alertmanager, and has all firing and recently resolved alerts.
 	Undelivered []Notification
 	Announced   []Notification
 }

@@ -66,8 +66,10 @@ type Rule struct {
 	Doc       string `json:"doc"`
 }
 
-// DefaultRules returns the built-in rules, most severe first. The unit "windows" is the predictor's
-// interval, pawl.predict.window.ms.
+// DefaultRules returns the built-in rules, most severe first. A rule that names no severity is a Warning.
+//
+// The unit "windows" is the interval at which failures are predicted, pawl.predict.window.ms. The unit
+// "hundredths of an incident" counts recent incidents beyond the usual number, so that 200 means two.
 func DefaultRules() []Rule {
 	const second, minute = 1000, 60_000
 	rules := []Rule{
@@ -124,6 +126,8 @@ func ParseRules(lists ...string) (rules []Rule, err error) {
 	return rules, err
 }
 
+// override applies one value of pawl.alert.rules to rules, in place. It skips invalid entries, and returns
+// the error of the first.
 func override(rules []Rule, list string) error {
 	return eachEntry(list, func(entry string) error {
 		target, value, hasValue := strings.Cut(entry, "=")
