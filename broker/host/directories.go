@@ -22,11 +22,13 @@ import (
 // ErrDirectoryList means that a node's data directories are too many, or are not distinct.
 var ErrDirectoryList = errors.New("invalid list of data directories")
 
-// OpenDirectories is OpenDirectory for all data directories of a node. The first holds the metadata
-// log. It examines all of them before it changes any, and creates missing ones only if none has
-// been used. An empty directory gets the cluster id of the others.
+// OpenDirectories is OpenDirectory for all data directories of a node. The first holds the metadata log. It
+// examines all of them before it changes any, and creates missing ones only if none has been used. An empty
+// directory gets the cluster id of the others.
 //
-// A directory other than the first that cannot be used is returned with a Failure. The error also
+// A directory other than the first that cannot be used, for example because of an I/O error, is returned
+// with its Failure set, and the node can start without it. It is an error if the first cannot be used, or
+// if any belongs to another node, cluster or program. Besides the errors of OpenDirectory, the error
 // matches ErrDirectoryList or broker.ErrMetadataLogElsewhere where those apply.
 func OpenDirectories(roots []string, node metadata.NodeID, clusterID, defaultClusterID string) ([]*Directory, error) {
 	if len(roots) == 1 {
@@ -100,7 +102,9 @@ func resolve(path string) string {
 	return path
 }
 
-// examine reads the directory's identity if it has one, and checks its owner. It changes nothing.
+// examine sets d.Identity if the directory has an identity (meta.properties, or its backup copy), and
+// checks that it belongs to this node and cluster. It changes nothing on disk. A directory without an
+// identity is accepted if it is missing or has no data, or if the operator has given clusterID.
 func (d *Directory) examine(node metadata.NodeID, clusterID string) error {
 	if missing(d.Path) {
 		return nil
@@ -126,6 +130,8 @@ type foreignError struct{ error }
 
 func (e foreignError) Unwrap() error { return e.error }
 
+// isForeign reports whether err says that a directory belongs to another node, cluster or program, or was
+// written by a release with another format. Such an error stops the start, whichever directory it is for.
 func isForeign(err error) bool {
 	return errors.As(err, new(foreignError)) || errors.Is(err, errMetaVersion)
 }
@@ -158,8 +164,8 @@ func HoldsMetadataLog(root string) bool {
 	return len(records) > 0
 }
 
-// checkMetadataLog rejects a metadata log outside the first directory. The node would too, but only
-// after it had formatted the others and removed the clean-shutdown markers.
+// checkMetadataLog rejects a metadata log outside the first directory. The node's recovery would reject it
+// too, but only after the other directories had been formatted and their clean-shutdown markers removed.
 func checkMetadataLog(roots []string) error {
 	i := slices.IndexFunc(roots[1:], HoldsMetadataLog)
 	switch {
@@ -193,14 +199,17 @@ func missing(root string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// lockAndIdentify locks every usable directory, and then reads or writes its identity. It creates all
-// directories before it formats any. Otherwise a crash could leave one formatted and another missing,
-// which checkPresent would reject at the next start.
+// lockAndIdentify locks every usable directory, and then reads or writes its identity. Locking creates a
+// missing directory, so all exist before any is formatted (given an identity). Otherwise a crash could
+// leave one formatted and another missing, which checkPresent would reject at the next start.
 func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	for i, d := range dirs {
 		if d.Failure != nil {
 			continue
 		}
+		// A failure to lock stops the start if this is the first directory, if another process holds the
+		// lock, or if the directory could not be created. Any other failure only takes this directory
+		// offline.
 		if d.lock, err = vfs.Lock(d.Path); err != nil && (i == 0 || errors.Is(err, vfs.ErrLocked) || missing(d.Path)) {
 			return withRemedy(d.Path, err)
 		} else if err != nil {
@@ -214,6 +223,8 @@ func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, default
 		if d.Failure != nil {
 			continue
 		}
+		// identify and renewIfEmptied overwrite d.Identity. If they fail, the directory keeps the identity
+		// that examine read from disk.
 		stored := d.Identity
 		if err = d.identify(node, dirs[0].ClusterID, ""); err == nil && !d.First {
 			err = d.renewIfEmptied()
@@ -227,8 +238,9 @@ func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, default
 	return nil
 }
 
-// renewIfEmptied gives a new id to a directory that has an identity but whose data is gone, so that the
-// controller treats its replicas as lost. Under the old id they would count as complete and empty.
+// renewIfEmptied gives a new id to a directory that has an identity but neither a checkpoint nor any data,
+// so that the controller treats its replicas as lost. Under the old id they would count as complete and
+// empty.
 func (d *Directory) renewIfEmptied() error {
 	names, err := d.FS.List(".")
 	if err != nil || slices.Contains(names, "checkpoint") {
@@ -241,6 +253,7 @@ func (d *Directory) renewIfEmptied() error {
 	if err := format(d.FS, d.Identity); err != nil {
 		return err
 	}
-	// Unlike saveCopy, this must fail on a full disk: the old copy would restore the old id.
+	// Update the backup copy of meta.properties. Unlike saveCopy, writeCopy fails on a full disk, as it
+	// must here: the next start would restore the old id from the old copy.
 	return writeCopy(d.FS, d.Identity)
 }

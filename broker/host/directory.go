@@ -1,6 +1,7 @@
 package host
 
 // This file locks one data directory, and reads and writes its identity in meta.properties.
+// To format a directory is to write that file. "The copy" is its checksummed backup (identity_copy.go).
 
 import (
 	"bufio"
@@ -43,9 +44,9 @@ type Identity struct {
 	ClusterID   string // 22 characters of URL-safe base64, Kafka's form of a UUID
 	Node        metadata.NodeID
 	DirectoryID string // in the same form; generated when the directory is first used
-	// QuorumID is the directory's id in the metadata quorum, or empty if the node has
-	// not been in a cluster. In meta.properties it takes the key directory.id, and
-	// DirectoryID moves to pawl.directory.id.
+	// QuorumID is the id by which the metadata quorum knows the directory, or empty if the node has not
+	// been in a cluster. If it is set, meta.properties stores it under the key directory.id, and
+	// DirectoryID under pawl.directory.id. Otherwise directory.id holds DirectoryID.
 	QuorumID string
 }
 
@@ -57,7 +58,8 @@ type Directory struct {
 	First bool // the directory was new, and OpenDirectory formatted it
 	// Restored describes what was wrong with meta.properties, if it had to be rewritten.
 	Restored string
-	// Emptied says that the directory had an identity but no store, and has been given a new id.
+	// Emptied says that the directory had an identity but all its data was gone, and that it has been given
+	// a new id.
 	Emptied bool
 	// Failure is why the directory cannot be used, or nil. It may then be unlocked, and Identity is
 	// zero if it could not be read.
@@ -137,8 +139,8 @@ func withRemedy(root string, err error) error {
 	return fmt.Errorf("data directory %s cannot be used: %w; %s, or choose another with --data-dir", root, err, remedy)
 }
 
-// WriteQuorumID records the directory's id in the metadata quorum, unless meta.properties
-// has it already. It leaves d unchanged. A crash may undo it.
+// WriteQuorumID writes the directory's quorum id to meta.properties and its copy, unless d has that id
+// already. It leaves d unchanged. The write is not durable at once, so a crash may undo it.
 func (d *Directory) WriteQuorumID(quorumID [16]byte) error {
 	id := d.Identity
 	if id.QuorumID = base64.RawURLEncoding.EncodeToString(quorumID[:]); id == d.Identity {
@@ -158,10 +160,13 @@ func (d *Directory) Close() error {
 	return d.lock.Close()
 }
 
-// identify reads the directory's identity, or creates one, and rewrites meta.properties if it is new or
-// damaged. A directory that has data but no identity is rejected unless clusterID is given.
+// identify sets d.Identity, d.First and d.Restored. It reads the directory's identity, or creates one, and
+// checks its owner. It then writes meta.properties if that is new or damaged, and brings the copy up to
+// date. A directory that has data but no identity is rejected unless clusterID is given.
 func (d *Directory) identify(node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	d.Identity, d.Restored, err = CheckIdentity(d.FS)
+	// errNoIdentity means that neither meta.properties nor its copy exists. The result of hasData then
+	// replaces err.
 	if errors.Is(err, errNoIdentity) {
 		var used bool
 		if used, err = hasData(d.FS); used && clusterID == "" {
@@ -203,6 +208,8 @@ func (id Identity) String() string {
 	return text
 }
 
+// parseIdentity parses the contents of meta.properties. A version that is a number but not metaVersion is
+// from another release, and the error then matches errMetaVersion. Any other error means a damaged file.
 func parseIdentity(text []byte) (Identity, error) {
 	values := map[string]string{}
 	for s := bufio.NewScanner(textfile.NewReader(bytes.NewReader(text))); s.Scan(); {
@@ -259,7 +266,7 @@ func readFile(fsys vfs.FS, name string) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(f, 0, size))
 }
 
-// newID returns a random UUID in Kafka's base64 form.
+// newID returns a random (version 4) UUID in Kafka's base64 form.
 func newID() string {
 	for {
 		var id [16]byte
@@ -282,6 +289,7 @@ func encodeUUID(id [16]byte, version byte) (string, bool) {
 // DeriveClusterID derives a cluster id from a string that is configured identically on all
 // nodes, so that they agree on the id before they have connected.
 func DeriveClusterID(seed string) string {
+	// n changes the hash until encodeUUID accepts it. UUID version 8 is for application-defined ids.
 	for n := 0; ; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "pawl cluster %d %s", n, seed))
 		if s, ok := encodeUUID([16]byte(sum[:16]), 8); ok {

@@ -48,9 +48,9 @@ type Peers interface {
 
 // Config configures a Host.
 type Config struct {
-	// Run executes jobs of one I/O queue in order, and returns a result for each. Jobs of
-	// job.Reads are passed one at a time, from several goroutines. Every other queue calls Run
-	// from a single goroutine.
+	// Run executes jobs of one I/O queue (a job.Lane) in order, and returns a result for each. Jobs of
+	// job.Reads are passed one at a time, from several goroutines. Every other queue calls Run from a
+	// single goroutine.
 	Run func([]job.Job) []job.Result
 	// Begin starts a prefix of the jobs of job.Logs as one commit group (writes that share a sync).
 	// It returns the group and the other jobs. If the first jobs cannot overlap with other groups, it returns
@@ -155,6 +155,10 @@ func (h *Host) Wait() error {
 	return h.reason
 }
 
+// loop is the event loop. Each round flushes the output of the previous one, waits for events or for the
+// node's next timer, and steps the node through all events that have arrived. It returns once the node has
+// stopped or a goroutine of the host has panicked. The node sees a cached time, which clock.refresh updates
+// from the system clock and returns.
 func (h *Host) loop(newNode func(broker.Env) Node) {
 	defer h.recoverCrash("loop")
 	defer h.inbox.close()
@@ -166,6 +170,8 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 		if h.stopped || h.crashed() != nil {
 			return
 		}
+		// take calls the function only if no event is queued, to learn how long it may wait. So idleSince
+		// is set only if the loop is idle.
 		idleSince := clock.Never
 		events = h.inbox.take(events, func() (clock.Instant, clock.Instant) {
 			idleSince = h.clock.refresh()
@@ -180,6 +186,7 @@ func (h *Host) loop(newNode func(broker.Env) Node) {
 			}
 			events[i] = nil
 			h.clock.refresh()
+			// An inspection is a function that Host.Inspect has posted. The node does not see it.
 			if in, ok := ev.(inspection); ok {
 				in.run()
 			} else {

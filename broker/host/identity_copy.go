@@ -45,6 +45,8 @@ func CheckIdentity(fsys vfs.FS) (id Identity, damage string, err error) {
 	case !hasCopy:
 		return id, "", nil
 	}
+	// Both files are readable. If they differ in one value, meta.properties is taken to be corrupt, since
+	// only the copy has a checksum. If they differ in more, one of them came from another directory.
 	switch changed := changedKeys(saved, id); len(changed) {
 	case 0:
 		return id, "", nil

@@ -70,6 +70,8 @@ func (q *inbox) take(spare []broker.Event, times func() (now, wake clock.Instant
 	q.asleep = true
 	q.mu.Unlock()
 
+	// If the timer fired, a poster may be waking the loop at the same moment. Its signal must not stay in
+	// the channel, where it would end the next sleep early.
 	if !q.sleep(now, due) {
 		q.mu.Lock()
 		if q.asleep {
@@ -104,6 +106,8 @@ func (q *inbox) sleep(now, due clock.Instant) bool {
 	}
 }
 
+// swap returns the queued events, makes spare the empty queue, and clears interrupted. The caller must hold
+// mu.
 func (q *inbox) swap(spare []broker.Event) []broker.Event {
 	events := q.events
 	q.events, q.interrupted = spare[:0], false

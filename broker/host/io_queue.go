@@ -9,9 +9,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// ioQueues runs a node's disk jobs. Every job belongs to a job.Lane. Reads run in any order on a shared
-// pool of workers. Each other lane has an ordered queue and a goroutine per data directory, so that a
-// slow disk does not delay writes to the others.
+// ioQueues runs a node's disk jobs. Every job belongs to a job.Lane, which is a class of I/O such as log
+// writes or background work. Reads run in any order on a shared pool of workers. Each other lane has an
+// ordered queue and a goroutine per data directory, so that a slow disk does not delay writes to the
+// others.
 type ioQueues struct {
 	host    *Host
 	dirs    []DirRunner
@@ -45,6 +46,7 @@ func startIO(h *Host) *ioQueues {
 	s := &ioQueues{host: h, dirs: append([]DirRunner{{h.cfg.Run, h.cfg.Begin}}, h.cfg.MoreDirs...)}
 	s.ordered = make([][job.Reads]*orderedQueue, len(s.dirs))
 	for dir := range s.dirs {
+		// job.Reads is the last lane, so this ranges over all the ordered ones.
 		for lane := range job.Reads {
 			q := &orderedQueue{dir: job.Dir(dir)}
 			q.runnable.L, s.ordered[dir][lane] = &q.mu, q
@@ -58,7 +60,9 @@ func startIO(h *Host) *ioQueues {
 	return s
 }
 
-// Submit implements broker.Disk. Only the event loop calls it.
+// Submit implements broker.Disk. Only the event loop calls it. It collects the job without locking, and the
+// workers see it at the next flush. A job may be wrapped with the index of its data directory, which
+// job.Unwrap separates from it.
 func (s *ioQueues) Submit(j job.Job) {
 	if j.Lane() == job.Reads {
 		s.reads.submitted = append(s.reads.submitted, j)
@@ -138,22 +142,27 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 	lastDone := make(chan struct{}) // closed when the newest commit group has finished
 	close(lastDone)
 	for jobs := q.take(); jobs != nil; jobs = q.take() {
+		// Begin starts the first jobs as the commit group f, and returns the others in rest.
 		var f Flight
 		var rest []job.Job
 		if begin := s.dirs[q.dir].Begin; begin != nil && lane == job.Logs {
 			f, rest = begin(jobs)
 		}
 		if f == nil {
-			// These jobs cannot overlap with a commit group. If they may not run yet, RunsAlone puts
-			// them back in the queue.
+			// These jobs cannot overlap with a commit group, so they run only if none is in flight.
+			// Otherwise RunsAlone puts them back in the queue, which blocks until all groups have finished.
 			alone := false
 			if q.update(func() { alone = q.queue.RunsAlone(jobs) }); alone {
 				s.run(q.dir, jobs)
 			}
 			continue
 		}
+		// Report the results that are known before the sync. Began counts the group against the queue's
+		// limits on groups in flight, and puts rest back in the queue.
 		s.report(q.dir, f.Early())
 		q.update(func() { q.queue.Began(f.Large(), rest) })
+		// Sync on another goroutine, so that this one can begin the next group. The syncs overlap, but each
+		// group finishes only after its predecessor.
 		previousDone, done := lastDone, make(chan struct{})
 		lastDone = done
 		s.workers.Go(func() {
@@ -197,6 +206,7 @@ func (s *ioQueues) run(dir job.Dir, jobs []job.Job) {
 	s.report(dir, results)
 }
 
+// report posts the results of a directory's jobs to the event loop.
 func (s *ioQueues) report(dir job.Dir, results []job.Result) {
 	if len(results) == 0 {
 		return

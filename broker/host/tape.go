@@ -22,10 +22,10 @@ const (
 	tapeMaxBufferBytes = 32 << 20
 )
 
-// Tape writes a node's flight recording, from which its run can be replayed (see package recording).
-// There is one file per process. The event loop writes encoded items to it without blocking, and a
-// goroutine appends them in blocks. If the disk is too slow or the size limit is reached, the recording
-// ends and the node keeps running.
+// Tape writes a node's flight recording, from which its run can be replayed (see package recording). There
+// is one file per process. The event loop writes encoded items, the entries of the recording, to it without
+// blocking, and a goroutine appends them in blocks. If the disk is too slow or the size limit is reached,
+// the recording ends and the node keeps running.
 type Tape struct {
 	file    *os.File
 	log     *slog.Logger
@@ -145,6 +145,7 @@ func (t *Tape) run() {
 		<-t.signal
 		time.Sleep(tapeFlushInterval)
 		t.mu.Lock()
+		// Swap the two buffers, so that Write can continue while this block is written.
 		items, t.items, closed = t.items, items[:0], t.closed
 		t.mu.Unlock()
 		if len(items) == 0 {
