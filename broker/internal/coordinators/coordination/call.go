@@ -37,11 +37,13 @@ type PeerCall struct {
 	Request kmsg.Request
 }
 
+// shardCall is a Call with the partition whose shard made it.
 type shardCall struct {
 	Call
 	from *partition // nil for Runtime.Call
 }
 
+// destination identifies the calls that can share a request: those of one API to one broker.
 type destination struct {
 	broker metadata.NodeID
 	apiKey int16
@@ -52,19 +54,22 @@ func (c Call) destination() destination { return destination{c.To, c.Request.Key
 // callQueues tracks the shards' calls until their responses arrive.
 type callQueues struct {
 	lastSeq uint64
-	sent    map[uint64][]shardCall
+	sent    map[uint64][]shardCall     // the calls of each request in flight, by PeerCall.Seq
 	queues  map[destination]*callQueue // only those with a request in flight
 }
 
+// callQueue limits the batchable calls to one destination.
 type callQueue struct {
-	inFlight int
-	waiting  []shardCall
+	inFlight int         // requests, each of which may combine several calls
+	waiting  []shardCall // not sent yet, oldest first
 }
 
 func newCallQueues() callQueues {
 	return callQueues{sent: map[uint64][]shardCall{}, queues: map[destination]*callQueue{}}
 }
 
+// add sends a call at once, unless it has a Batcher and its destination is at the limit of requests in
+// flight. It then waits until finish sends it.
 func (cq *callQueues) add(c shardCall, out *Out) {
 	if c.Batcher != nil {
 		q := cq.queues[c.destination()]
@@ -81,6 +86,7 @@ func (cq *callQueues) add(c shardCall, out *Out) {
 	cq.send([]shardCall{c}, out)
 }
 
+// send emits one request for a batch of calls that have the same destination.
 func (cq *callQueues) send(batch []shardCall, out *Out) {
 	req := batch[0].Request
 	if len(batch) > 1 {
@@ -103,6 +109,8 @@ func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
 		return batch
 	}
 	q := cq.queues[batch[0].destination()]
+	// Drop the waiting calls of shards that have been unloaded. If any others remain, they take over the
+	// completed request's slot, so inFlight does not change. Otherwise the slot is released.
 	q.waiting = slices.DeleteFunc(q.waiting, func(c shardCall) bool { return c.from != nil && c.from.unloaded })
 	if n := min(len(q.waiting), maxCallsPerBatch); n > 0 {
 		cq.send(q.waiting[:n], out)
@@ -123,7 +131,9 @@ func (rt *Runtime) call(c Call, from *partition, out *Out) {
 	rt.calls.add(shardCall{c, from}, out)
 }
 
-// CallDone takes the result of a PeerCall.
+// CallDone takes the result of a PeerCall, and runs the Done callback of each call that the request
+// combined. After an error, all of them get that error and a nil response. The callbacks of shards that
+// have been unloaded do not run.
 func (rt *Runtime) CallDone(seq uint64, resp kmsg.Response, err error, at Moment, out *Out) {
 	batch := rt.calls.finish(seq, out)
 	responses := []kmsg.Response{resp}

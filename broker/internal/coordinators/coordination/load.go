@@ -18,14 +18,14 @@ import (
 // did.
 const maxBatchBytes = 1<<31 - 1
 
-// loadState is the progress of a load, which alternates between a Read that locates a
-// region of the log and a job.Load that decodes it off the event loop.
+// loadState is the progress of a load, which alternates between a Read that locates a region of the log (a
+// range of bytes in a segment file) and a job.Load that decodes it off the event loop.
 type loadState struct {
 	next           record.Offset      // the first offset not yet replayed
-	committed, end record.Offset      // of the log at the last read
-	compaction     storage.Compaction // of the log when the load began
-	retryAt        clock.Instant      // or clock.Never
-	delay          time.Duration      // before this load; 0 once an append has committed
+	committed, end record.Offset      // the high watermark and the log end offset at the last Read
+	compaction     storage.Compaction // how far the log was compacted when the load began
+	retryAt        clock.Instant      // when to issue the next Read, or clock.Never
+	delay          time.Duration      // the backoff before this load; 0 once an append has committed
 }
 
 // Read asks for the committed region of a local partition that begins with From.
@@ -39,11 +39,13 @@ type Read struct {
 
 // ReadResult is the region found by a Read, and the state of its log.
 type ReadResult struct {
+	// Start is the log start offset, Committed the high watermark, and End the log end offset.
 	Start, Committed, End record.Offset
 	Region                storage.Region
 	Compaction            storage.Compaction
 }
 
+// read asks for the next region of p's log. The result arrives at ReadDone.
 func (rt *Runtime) read(p *partition, out *Out) {
 	p.load.retryAt = clock.Never
 	out.Reads = append(out.Reads, Read{Seq: rt.track(p), Index: p.index, Epoch: p.epoch, From: p.load.next, MaxBytes: rt.cfg.LoadBytes})
@@ -62,7 +64,9 @@ func (rt *Runtime) Unavailable(index int32, at Moment, out *Out) {
 	}
 }
 
-// reload replaces a shard whose append has failed.
+// reload discards the shard of a partition that has gone offline or whose append has failed, and schedules
+// the load of a new one in the same leader epoch. The delay before that load doubles with each reload until
+// an append commits, from Config.Retry up to Config.MaxReloadDelay.
 func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
 	rt.unload(p, out)
 	next := rt.lead(p.index, p.epoch)
@@ -71,7 +75,8 @@ func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
 	rt.schedule(next)
 }
 
-// ReadDone takes the result of a Read.
+// ReadDone takes the result of a Read, and starts the job that decodes the region. A failed Read is
+// repeated after a pause.
 func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, out *Out) {
 	p := rt.untrack(seq)
 	if p == nil {
@@ -86,22 +91,26 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 	case err != nil:
 		rt.readLater(p, at)
 	case l.next > res.Start && l.compaction.MissesTombstones(res.Compaction, l.next):
-		// Compaction may have removed tombstones of keys that are already replayed. Start again with an
-		// empty shard.
+		// Compaction may have removed tombstones of keys that are already replayed, and the shard would
+		// keep those keys. Start again: lead replaces p with a partition that has an empty shard.
 		assert.Reached("coordinator: load overtaken by compaction")
 		rt.read(rt.lead(p.index, p.epoch), out)
 	case res.Region.Len > 0:
+		// This is the first region of the load. Remember the compaction state, for the check above.
 		if l.next <= res.Start {
 			l.compaction = res.Compaction
 		}
+		// The job's ticket is the sequence number that LoadDone receives. Markers makes the job return
+		// transaction markers as well.
 		out.Loads = append(out.Loads, job.Load{Ticket: job.Ticket(rt.track(p)), Region: res.Region, From: l.next, MaxBytes: maxBatchBytes, Markers: true})
 	default:
 		rt.continueLoad(p, false, at, out)
 	}
 }
 
-// LoadDone takes the result of a job.Load. storage.ErrGone is transient; the caller must
-// report any other error to the partition. The load is retried in both cases.
+// LoadDone takes the result of a job.Load, replays its records on the shard, and continues the load. After
+// any error the load is retried. storage.ErrGone is transient, but the caller must also report any other
+// error to the replica that owns the log.
 func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	p := rt.untrack(seq)
 	if p == nil {
@@ -118,6 +127,8 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 		if r.Offset < from {
 			continue // the first batch may begin earlier
 		}
+		// batches has the offset ranges, Base to Next, of the transactional batches, in order. Skip those
+		// that end before the record. The record is transactional if it lies in the first that remains.
 		for len(batches) > 0 && batches[0].Next <= r.Offset {
 			batches = batches[1:]
 		}
@@ -131,6 +142,7 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 		}
 		p.load.next = r.Offset + 1
 	}
+	// res.Next is the end of the last batch, whose final records compaction may have removed.
 	p.load.next = max(p.load.next, res.Next)
 	rt.continueLoad(p, p.load.next > from, at, out)
 }

@@ -34,6 +34,8 @@ func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorRespo
 
 // locate returns the active partition that a coordinator key hashes to, or the error for the client.
 func (rt *Runtime) locate(key string) (*partition, error) {
+	// partitionCount is 0 while the topic does not exist. The max avoids a division by zero, and no
+	// partition is led then.
 	switch p := rt.led[metadata.GroupPartition(key, max(rt.partitionCount, 1))]; {
 	case p == nil:
 		return nil, wire.ErrNotCoordinator
@@ -58,6 +60,8 @@ func (rt *Runtime) handle(key string, req pendingRequest, r *wire.Request, at Mo
 	rt.apply(p, at, out)
 }
 
+// reply sends a shard's response to the request that its substitute caller identifies. It does nothing if
+// that request has already been answered.
 func (p *partition) reply(r wire.Reply, out *Out) {
 	if req, ok := p.requests[r.Caller.Seq]; ok {
 		delete(p.requests, r.Caller.Seq)
@@ -65,6 +69,7 @@ func (p *partition) reply(r wire.Reply, out *Out) {
 	}
 }
 
+// fail answers the request with an error, unless it has already been answered. id is its key in p.requests.
 func (p *partition) fail(id uint64, err error, out *Out) {
 	if req, ok := p.requests[id]; ok {
 		delete(p.requests, id)

@@ -16,8 +16,9 @@ type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
 	// Merge adds their responses, in order, to an empty one.
 	Split func(Req) []Req
 	Merge func(whole, part Resp)
-	// All builds the response from all shards of this node, which it must not change.
-	// It waits neither for writes nor for the lease.
+	// All is for an API without a key, such as ListGroups. It builds the response from all shards of this
+	// node, which it must not change. Unlike other responses, this one is sent at once: it waits neither
+	// for writes to commit nor for proof that the node is still the leader.
 	All func([]Shard, Req, Moment) Resp
 	// MapError, if set, replaces errors of the runtime that clients of the API do not expect.
 	MapError func(error) error
@@ -59,6 +60,7 @@ func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.
 	ro.toOne(rt, req, r, at, out)
 }
 
+// toOne passes a request that has a single key to the shard of that key.
 func (ro *Routing[Req, Resp]) toOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
 	if key, err := ro.Key(r.Body.(Req)); err != nil {
 		req.fail(err, out)
@@ -67,6 +69,8 @@ func (ro *Routing[Req, Resp]) toOne(rt *Runtime, req pendingRequest, r *wire.Req
 	}
 }
 
+// toMany passes each part of a split request to its shard, and responds to the whole request with the
+// merged responses once all have arrived.
 func (ro *Routing[Req, Resp]) toMany(rt *Runtime, whole pendingRequest, r *wire.Request, parts []Req, at Moment, out *Out) {
 	responses, missing := make([]Resp, len(parts)), len(parts)
 	respondIfComplete := func(out *Out) {
@@ -91,6 +95,7 @@ func (ro *Routing[Req, Resp]) toMany(rt *Runtime, whole pendingRequest, r *wire.
 	}
 }
 
+// toAll answers a request with ro.All. It fails the request if any shard is still loading.
 func (ro *Routing[Req, Resp]) toAll(rt *Runtime, req pendingRequest, at Moment, out *Out) {
 	var shards []Shard
 	for p := range rt.partitions {
@@ -103,7 +108,8 @@ func (ro *Routing[Req, Resp]) toAll(rt *Runtime, req pendingRequest, at Moment, 
 	req.respond(ro.All(shards, req.body.(Req), at), out)
 }
 
-// SplitBy returns a copy of req for each element of the list that keys selects.
+// SplitBy helps to implement Routing.Split. keys returns a pointer to a request's list of keys. SplitBy
+// returns one shallow copy of req for each element of that list, in which the list holds only that element.
 func SplitBy[Req, Key any](req *Req, keys func(*Req) *[]Key) []*Req {
 	all := *keys(req)
 	parts := make([]*Req, len(all))

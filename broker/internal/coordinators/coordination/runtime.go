@@ -66,7 +66,8 @@ type Out struct {
 	Loads   []job.Load
 	Appends []Append
 	Calls   []PeerCall
-	// Confirm lists partitions for which Confirmed should be called, if possible.
+	// Confirm lists the partitions that have responses waiting because the broker has no lease. The node
+	// should verify that it still leads each, and call Confirmed if it does.
 	Confirm []int32
 }
 
@@ -83,14 +84,16 @@ type Runtime struct {
 
 	image          metadata.Image
 	topic          metadata.TopicID
-	partitionCount int32 // 0 while the topic does not exist
-	led            map[int32]*partition
+	partitionCount int32                // 0 while the topic does not exist
+	led            map[int32]*partition // the partitions that this node leads, by index
 
 	inFlight    map[uint64]*partition // reads, loads and appends, by sequence number
-	lastSeq     uint64
-	lastRequest uint64
+	lastSeq     uint64                // the last key used in inFlight
+	lastRequest uint64                // the last key used in any partition.requests
 	calls       callQueues
 
+	// lease is when the broker's lease ends. Until then the broker may answer as the leader of its
+	// partitions without further proof that it still is.
 	lease clock.Instant
 	wake  clock.Instant // no later than any partition's next deadline
 	fx    Effects       // filled by the current operation, emptied by apply
@@ -105,10 +108,10 @@ type partition struct {
 	unloaded bool // outstanding results are to be ignored
 	load     loadState
 
-	end      record.Offset   // of the log, whose only writer is the active shard
-	writes   []*pendingWrite // oldest first
-	held     []heldReply     // oldest first
-	requests map[uint64]pendingRequest
+	end      record.Offset             // of the log, whose only writer is the active shard
+	writes   []*pendingWrite           // appends in flight, oldest first
+	held     []heldReply               // responses that wait for proof of leadership, oldest first
+	requests map[uint64]pendingRequest // passed to the shard and not answered yet
 }
 
 // New returns a runtime that leads no partition.
@@ -126,6 +129,7 @@ func (rt *Runtime) Topic() string { return rt.def.Topic }
 func (rt *Runtime) SetImage(image metadata.Image, d metadata.Delta, at Moment, out *Out) {
 	rt.image = image
 	t, ok := image.Topic(rt.def.Topic)
+	// If the topic is gone or has a new id, every shard belongs to a topic that no longer exists.
 	if !ok || t.ID != rt.topic {
 		for p := range rt.partitions {
 			rt.unload(p, out)
@@ -135,6 +139,8 @@ func (rt *Runtime) SetImage(image metadata.Image, d metadata.Delta, at Moment, o
 	if !ok {
 		return
 	}
+	// Normally only the partitions in the delta are examined, but all are if the topic is new to the
+	// runtime.
 	changed := slices.Values(d.Partitions)
 	if t.ID != rt.topic {
 		changed = image.Partitions(t.ID)
@@ -162,6 +168,8 @@ func (rt *Runtime) partitions(yield func(*partition) bool) {
 	}
 }
 
+// assign acts on the new metadata of one partition. It unloads the shard if the leader or the leader epoch
+// has changed, and starts a load if this node is the leader and has no shard.
 func (rt *Runtime) assign(state *metadata.Partition, out *Out) {
 	p := rt.led[state.Index]
 	if p != nil && (state.Leader != rt.self || state.LeaderEpoch != p.epoch) {
@@ -184,6 +192,8 @@ func (rt *Runtime) lead(index int32, epoch record.LeaderEpoch) *partition {
 	return p
 }
 
+// unload discards p's shard. Its pending requests get NOT_COORDINATOR, and the callers of AppendMarker
+// whose markers are still in flight get NOT_LEADER_OR_FOLLOWER.
 func (rt *Runtime) unload(p *partition, out *Out) {
 	p.unloaded = true
 	delete(rt.led, p.index)
@@ -195,14 +205,16 @@ func (rt *Runtime) unload(p *partition, out *Out) {
 	}
 }
 
-// track returns the sequence number for a read, load or append of p.
+// track registers a read, load or append of p as in flight, and returns the sequence number that its result
+// will carry.
 func (rt *Runtime) track(p *partition) uint64 {
 	rt.lastSeq++
 	rt.inFlight[rt.lastSeq] = p
 	return rt.lastSeq
 }
 
-// untrack returns the partition that a result is for, or nil if it was unloaded.
+// untrack removes an operation from inFlight. It returns the partition that the result is for, or nil if
+// that was unloaded.
 func (rt *Runtime) untrack(seq uint64) *partition {
 	p := rt.inFlight[seq]
 	delete(rt.inFlight, seq)

@@ -24,10 +24,10 @@ type Append struct {
 type pendingWrite struct {
 	seq       uint64
 	deadline  clock.Instant
-	timedOut  bool // further responses fail at once
+	timedOut  bool // the deadline has passed; responses that would wait for this write fail at once
 	done      bool // committed, but an earlier write has no result yet
 	replies   []wire.Reply
-	committed Operation
+	committed Operation   // Write.Committed, or nil
 	result    func(error) // the callback of AppendMarker, or nil
 }
 
@@ -44,9 +44,12 @@ func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
 	rt.schedule(p)
 }
 
-// applySince is apply for an event that began when the log ended at end. Without a lease, a response
-// needs the commit of a write from the same event or a later one as proof of leadership. An earlier
-// write proves nothing, since it may have been replicated before another leader was elected.
+// applySince is apply for an event that began when the log end offset was end. One event may run several
+// operations, through Effects.Then.
+//
+// A response may be sent only with proof that this node was still the leader. The broker's lease is such a
+// proof, and so is the commit of a write from the same event or a later one. An earlier write proves
+// nothing, since it may have been replicated before another leader was elected.
 func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *Out) {
 	fx := rt.fx
 	rt.fx = Effects{}
@@ -58,6 +61,8 @@ func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *O
 		rt.call(c, p, out)
 	}
 	for _, r := range fx.Replies {
+		// If the lease is valid or this event has written, it is enough to wait for the writes. Otherwise
+		// hold the response, and ask the node to confirm its leadership.
 		if at.Now < rt.lease || p.end > end {
 			p.replyAfterWrites(r, out)
 		} else {
@@ -72,6 +77,7 @@ func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *O
 	}
 }
 
+// write replays the records of w on the shard, and appends them to the log as one batch.
 func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
 	b := record.NewBuilder()
 	for _, r := range w.Records {
@@ -104,13 +110,15 @@ func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(erro
 	rt.schedule(p)
 }
 
+// replayOwn replays a record that is about to be appended, and advances p.end past it.
 func (p *partition) replayOwn(r Record, txn *Txn, at Moment) {
 	err := p.shard.Replay(Entry{Record: r, Offset: p.end, Timestamp: at.Time(), Txn: txn})
 	assert.That(err == nil, "coordinator: shard cannot replay its own record")
 	p.end++
 }
 
-// append starts an append. Its commit also releases the responses that lacked the lease.
+// append starts an append, and returns its entry in p.writes so that the caller can set a callback. The
+// held responses now wait for this append, whose commit proves the leadership that they lacked.
 func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pendingWrite {
 	w := &pendingWrite{seq: rt.track(p), deadline: at.Now.Add(rt.cfg.Timeout)}
 	for _, h := range p.held {
@@ -121,7 +129,8 @@ func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pe
 	return w
 }
 
-// replyAfterWrites sends a response once the writes so far have committed.
+// replyAfterWrites sends a response once the writes so far have committed. Writes complete in order, so it
+// waits for the newest. If that one has already timed out, the request fails at once.
 func (p *partition) replyAfterWrites(r wire.Reply, out *Out) {
 	if len(p.writes) == 0 {
 		p.reply(r, out)
@@ -144,8 +153,10 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 		rt.reload(p, at, out)
 		return
 	}
+	// A successful append resets the backoff of reloads.
 	p.load.delay = 0
 	p.writes[slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return w.seq == seq })].done = true
+	// Results may arrive in any order. Complete the writes in log order, up to the first without a result.
 	for len(p.writes) > 0 && p.writes[0].done {
 		w := p.writes[0]
 		p.writes[0], p.writes = nil, p.writes[1:]
@@ -162,7 +173,8 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 	}
 }
 
-// Failed reports that a Read or an Append failed, whichever seq belongs to.
+// Failed reports that a Read or an Append failed, whichever seq belongs to. An active partition has only
+// appends in flight, and one that is loading has none.
 func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
 	if p := rt.inFlight[seq]; p != nil && p.active {
 		rt.AppendDone(seq, err, at, out)
@@ -175,6 +187,7 @@ func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
 func (rt *Runtime) Lease(until clock.Instant, at Moment, out *Out) {
 	rt.lease = until
 	for p := range rt.partitions {
+		// The lease covers every response that was produced before until. Confirmed's bound is inclusive.
 		rt.Confirmed(p.index, until-1, out)
 	}
 }
@@ -187,6 +200,7 @@ func (rt *Runtime) Confirmed(index int32, asOf clock.Instant, out *Out) {
 	}
 }
 
+// nextTimeout returns when timeOut has work to do, or clock.Never. Both lists are in deadline order.
 func (p *partition) nextTimeout() clock.Instant {
 	next := clock.Never
 	if i := slices.IndexFunc(p.writes, func(w *pendingWrite) bool { return !w.timedOut }); i >= 0 {
@@ -198,7 +212,9 @@ func (p *partition) nextTimeout() clock.Instant {
 	return next
 }
 
-// timeOut fails the responses that have waited too long.
+// timeOut fails the responses that have waited too long: with COORDINATOR_NOT_AVAILABLE if they waited for
+// a write, and with NOT_COORDINATOR if they waited for proof of leadership. A write that has timed out
+// stays in p.writes, since it may still commit.
 func (p *partition) timeOut(now clock.Instant, out *Out) {
 	for _, w := range p.writes {
 		if w.deadline <= now && !w.timedOut {

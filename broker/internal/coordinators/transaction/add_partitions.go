@@ -60,9 +60,12 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 			}
 		}
 	}
+	// If any partition is unknown, none is added, and the others get OPERATION_NOT_ATTEMPTED.
 	if len(failed) > 0 {
 		return newAddResponse(req, failed, metadata.ErrNotAttempted), nil
 	}
+	// The sender determines the transaction version that add records. Partition leaders add partitions only
+	// in version 2 (the constant Version). In the classic protocol the client does.
 	var err error
 	switch owner := producerOf(t.ProducerID, t.ProducerEpoch); {
 	case t.VerifyOnly:
@@ -73,12 +76,15 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 		err = s.add(t.TransactionalID, owner, partitions, classicVersion, at, fx)
 	}
 	if err != nil {
+		// Requests before version 2 get INVALID_PRODUCER_EPOCH instead of PRODUCER_FENCED.
 		return nil, fencedSince(2, req, err)
 	}
 	return newAddResponse(req, failed, nil), nil
 }
 
-// verify adds to failed the partitions that are not in the producer's ongoing transaction.
+// verify adds to failed the partitions that are not in the producer's ongoing transaction. It returns an
+// error if the transactional id is unknown, or owner is not its current producer. A transaction whose
+// markers are still being written counts as ended (see shard.settled).
 func (s *shard) verify(id string, owner Producer, partitions []Partition, failed map[Partition]error) error {
 	st, err := s.settled(id)
 	if err := cmp.Or(err, st.checkOwner(owner)); err != nil {
@@ -93,7 +99,9 @@ func (s *shard) verify(id string, owner Producer, partitions []Partition, failed
 	return nil
 }
 
-// add adds partitions to the producer's transaction, and begins one if there is none.
+// add adds partitions to the producer's transaction, and begins one if there is none. It writes no record
+// if the transaction already has all of them. It fails like verify, and also, with a retriable error from
+// checkWritable, while the markers of the previous transaction are still being written.
 func (s *shard) add(id string, owner Producer, partitions []Partition, version int16, at moment, fx *effects) error {
 	st, err := s.settled(id)
 	if err := cmp.Or(err, st.checkOwner(owner), s.checkWritable(id)); err != nil {

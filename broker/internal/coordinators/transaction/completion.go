@@ -32,33 +32,41 @@ const (
 // completion takes one transaction from its Prepare record to its Complete record.
 type completion struct {
 	shard *shard
-	id    string
-	// unwritten maps each partition that lacks its marker to the broker to which the
-	// marker is in flight, or to NoNode. It is nil until the Prepare record commits.
+	id    string // the transactional id
+	// unwritten maps each partition that lacks its marker to the broker to which the marker is in flight,
+	// or to NoNode if it has to be sent (again). It is nil until the Prepare record commits.
 	unwritten map[Partition]metadata.NodeID
 
+	// Failed markers are sent again at retryAt, after a backoff that doubles each time. The first failure
+	// from warnAt on is logged.
 	backoff         time.Duration
 	retryAt, warnAt clock.Instant // or clock.Never
 
+	// Requests that need to write a record for this id wait here until the markers are written, or until
+	// waitUntil, after which they get CONCURRENT_TRANSACTIONS.
 	waiting   []coordination.Operation // requests to handle again, in order
 	waitUntil clock.Instant
 }
 
-// prepare writes the Prepare record that decides the outcome of a transaction. The markers are sent once
-// it has committed. From transaction version 2 on it also bumps the producer epoch. It returns the
-// producer that owns the transactional id afterwards.
+// prepare writes the Prepare record that decides the outcome of a transaction. The markers are sent once it
+// has committed. outcome is prepareCommit or prepareAbort, and version is the transaction version. From
+// version 2 (the constant Version) on, prepare also bumps the producer epoch. It returns the producer that
+// owns the transactional id afterwards.
 func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at moment, fx *effects) (Producer, error) {
 	if version >= Version {
 		next, err := s.successor(st.current)
 		if err != nil {
 			return noProducer, err
 		}
+		// A different id means that the epochs of the current one are exhausted. The markers still carry
+		// the current id with a bumped epoch, and nextID takes over when the transaction completes.
 		if next.ID != st.current.ID {
 			st.nextID = next.ID
 		}
 		st.previous = st.current
 		st.current.Epoch++
 	}
+	// Transaction version 2 may abort a transaction that has not begun, and so has no start time.
 	if st.status != ongoing {
 		st.started = at.Time()
 	}
@@ -68,6 +76,8 @@ func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, vers
 	return st.settled().current, nil
 }
 
+// newCompletion creates the completion of a transactional id and adds it to s.completions. It sends nothing
+// until start is called.
 func (s *shard) newCompletion(id string, at moment) *completion {
 	c := &completion{
 		shard: s, id: strings.Clone(id), backoff: minMarkerBackoff,
@@ -86,8 +96,9 @@ func (c *completion) start(at moment, fx *effects) {
 	c.send(at, fx)
 }
 
-// send makes one call to each leader for the markers that are not in flight to it. A
-// partition without a leader waits for the next image.
+// send sends every unwritten marker to its partition's current leader, with one call per leader, unless the
+// marker is already in flight to that broker. A partition without a leader waits for the next metadata
+// image, which calls send again.
 func (c *completion) send(at moment, fx *effects) {
 	s, e := c.shard, c.shard.ids[c.id]
 	byLeader := map[metadata.NodeID][]Partition{}
@@ -116,15 +127,17 @@ func (c *completion) send(at moment, fx *effects) {
 	c.finishIfWritten(at, fx)
 }
 
-// sent takes the results of one call. It retries every failure, even one that says that this coordinator
-// is fenced, because the runtime then unloads the shard.
+// sent takes the results of the call that sent the markers of partitions to the broker to. It retries every
+// failure, even one that says that this coordinator is fenced, because the runtime then unloads the shard.
 func (c *completion) sent(to metadata.NodeID, partitions []Partition, results results, at moment, fx *effects) {
 	if c.shard.completions[c.id] != c {
 		return // the completion has finished, through a call to a newer leader
 	}
 	for _, p := range partitions {
 		sentTo, unwritten := c.unwritten[p]
-		// A partition with a newer producer epoch has nothing left to end.
+		// ErrFenced means that the partition has seen a newer producer epoch, so it has nothing left to
+		// end. Any other failure is ignored if the marker has since been written, or sent to another
+		// broker.
 		if err := results.of(p); err == nil || errors.Is(err, producer.ErrFenced) {
 			delete(c.unwritten, p)
 		} else if unwritten && sentTo == to {
@@ -134,6 +147,7 @@ func (c *completion) sent(to metadata.NodeID, partitions []Partition, results re
 	c.finishIfWritten(at, fx)
 }
 
+// retryLater marks p's marker as not in flight, and makes the shard wake when the backoff has passed.
 func (c *completion) retryLater(p Partition, err error, at moment, fx *effects) {
 	assert.Reached("transaction: marker retried")
 	c.shard.Stats.MarkerRetries++
@@ -146,6 +160,9 @@ func (c *completion) retryLater(p Partition, err error, at moment, fx *effects) 
 	}
 }
 
+// wake sends the failed markers again if their backoff has passed, and releases the waiting requests if
+// their wait is over. It then lowers shard.completionsAt, the time at which the shard next wakes all
+// completions, to this one's next deadline.
 func (c *completion) wake(at moment, fx *effects) {
 	if at.Now >= c.retryAt {
 		c.retryAt, c.backoff = clock.Never, min(2*c.backoff, maxMarkerBackoff)
@@ -166,6 +183,7 @@ func (c *completion) finishIfWritten(at moment, fx *effects) {
 	if len(c.unwritten) > 0 {
 		return
 	}
+	// settled turns the Prepare state into the corresponding Complete state.
 	s, st := c.shard, c.shard.ids[c.id].settled()
 	counter := &s.Stats.Aborted
 	if st.status == completeCommit {

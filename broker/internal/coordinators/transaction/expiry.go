@@ -25,10 +25,12 @@ const (
 	tombstoneBatchBytes = 256 << 10
 )
 
-// setDeadline starts the timeout of an ongoing transaction. It runs on the monotonic
-// clock; the wall clock only accounts for the time before a load.
+// setDeadline starts the timeout of an ongoing transaction, and schedules a scan for it (deadlinesAt), no
+// earlier than scans are allowed (quietUntil). The timeout runs on the monotonic clock.
 func (s *shard) setDeadline(id string, st state, at moment) {
 	left := int64(st.timeoutMillis)
+	// A transaction that was loaded from the log has used up part of its timeout. Only the wall clock can
+	// tell how much, so if that cannot be trusted, the transaction gets its whole timeout again.
 	if !at.WallUnverified {
 		left -= min(max(int64(at.Time()-st.started), 0), left)
 	}
@@ -37,13 +39,16 @@ func (s *shard) setDeadline(id string, st state, at moment) {
 	s.deadlinesAt = min(s.deadlinesAt, max(deadline, s.quietUntil))
 }
 
-// abortTimedOut aborts overdue transactions with an epoch bump, which fences their late
-// requests in either protocol. Scans are at least Config.TimeoutCheck apart.
+// abortTimedOut scans the deadlines and aborts the overdue transactions. It always aborts as in transaction
+// version 2 (Version), because the epoch bump fences the producer's late requests in the classic protocol
+// too. Scans are at least Config.TimeoutCheck apart, unless an abort has to be retried.
 func (s *shard) abortTimedOut(at moment, fx *effects) {
 	s.quietUntil, s.deadlinesAt = at.Now.Add(s.Config.TimeoutCheck), clock.Never
 	for _, id := range keysWhere(s.deadlines, func(deadline clock.Instant) bool { return deadline <= at.Now }) {
 		st := s.ids[id].state
 		if _, err := s.prepare(id, st, prepareAbort, Version, at, fx); err != nil {
+			// The epochs are exhausted and no new producer id is available. The deadline stays, for a
+			// retry.
 			s.quietUntil = at.Now.Add(checkRetry)
 			continue
 		}
@@ -52,12 +57,14 @@ func (s *shard) abortTimedOut(at moment, fx *effects) {
 		fx.Log(slog.LevelInfo, "aborting timed-out transaction", slog.String("transactional_id", id),
 			slog.Int64("producer_id", int64(st.current.ID)), slog.Int("timeout_ms", int(st.timeoutMillis)))
 	}
+	// Schedule the next scan. prepare has removed the deadlines of the aborted transactions.
 	for _, deadline := range s.deadlines { //pawl:unordered a minimum
 		s.deadlinesAt = min(s.deadlinesAt, max(deadline, s.quietUntil))
 	}
 }
 
-// expireIDs writes tombstones for the ids that have been idle for too long.
+// expireIDs writes tombstones for the transactional ids that have no transaction in progress, and were last
+// updated at least Config.IDExpiration ago. It is postponed while the wall clock cannot be trusted.
 func (s *shard) expireIDs(at moment, fx *effects) {
 	if at.WallUnverified && len(s.ids) > 0 {
 		s.expiryAt = at.Now.Add(checkRetry)

@@ -53,13 +53,16 @@ type busyError struct{ *completion }
 func (busyError) Error() string { return wire.ErrConcurrentTransactions.Error() }
 func (busyError) Unwrap() error { return wire.ErrConcurrentTransactions }
 
-// Handle implements coordination.Shard.
+// Handle implements coordination.Shard. A request that fails with a busyError is not answered at once. It
+// is queued on the completion that is writing the markers, and handled again when they are written or the
+// completion's waitUntil has passed. In the second case it gets CONCURRENT_TRANSACTIONS.
 func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effects) {
 	resp, err := handlerOf(r.Body).serve(s, r, at, fx)
 	if busy, ok := errors.AsType[busyError](err); ok && at.Now < busy.waitUntil {
 		assert.Reached("transaction: request waits for markers")
 		retry := *r
 		busy.waiting = append(busy.waiting, func(at moment, fx *effects) { s.Handle(caller, &retry, at, fx) })
+		// Make the shard wake at the end of the wait.
 		s.completionsAt = min(s.completionsAt, busy.waitUntil)
 		return
 	}

@@ -23,6 +23,7 @@ func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest,
 	if req.Version >= 3 {
 		claimed = producerOf(req.ProducerID, req.ProducerEpoch)
 	}
+	// The request must have both a producer id and an epoch, or neither.
 	if (claimed.ID == record.NoProducer) != (claimed.Epoch == noEpoch) {
 		return nil, metadata.ErrInvalidRequest
 	}
@@ -30,23 +31,31 @@ func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest,
 		return nil, wire.ErrInvalidTxnTimeout
 	}
 	p, err := s.initialize(*req.TransactionalID, claimed, req.TransactionTimeoutMillis, at, fx)
+	// If err is not nil, the caller replaces this response with an error response. fencedSince turns
+	// PRODUCER_FENCED into INVALID_PRODUCER_EPOCH for requests before version 4.
 	return &kmsg.InitProducerIDResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}, fencedSince(4, req, err)
 }
 
-// initialize returns the next producer of a transactional id. claimed is the producer in the request, or
-// noProducer. An ongoing transaction is aborted first; checkWritable then makes the request wait for its
-// markers.
+// initialize gives a transactional id its next producer id and epoch, writes the new state, and returns
+// that producer. claimed is the producer in the request, or noProducer for a new instance.
+//
+// If a transaction is ongoing, this call only starts its abort, and then returns the error of
+// checkWritable. That error makes the request wait for the markers, after which it is handled again.
 func (s *shard) initialize(id string, claimed Producer, timeoutMillis int32, at moment, fx *effects) (Producer, error) {
+	// In the settled state, a transaction whose markers are still being written already counts as complete.
 	st, err := s.settled(id)
 	if err != nil { // a new or expired id accepts any producer
 		st = state{current: noProducer, previous: noProducer, nextID: record.NoProducer}
 	}
-	// The epoch was already bumped for this producer, by an earlier attempt or by an abort.
+	// retry means that the epoch was already bumped for this producer, by an earlier attempt of this
+	// request or by an abort. The producer then gets the current epoch, without another bump.
 	retry := claimed != noProducer && claimed == st.previous && st.status != ongoing
+	// For an id that exists, a producer that is neither the current one nor retrying has been replaced.
 	if err == nil && claimed != noProducer && claimed != st.current && !retry {
 		return noProducer, wire.ErrProducerFenced
 	}
 	if st.status == ongoing {
+		// Abort as in transaction version 2 (Version), whose epoch bump fences the running instance.
 		if _, err := s.prepare(id, st, prepareAbort, Version, at, fx); err != nil {
 			return noProducer, err
 		}
@@ -60,6 +69,7 @@ func (s *shard) initialize(id string, claimed Producer, timeoutMillis int32, at 
 		if st.current, err = s.successor(st.current); err != nil {
 			return noProducer, err
 		}
+		// For a new instance this stores noProducer, so that the old instance cannot pass as a retry.
 		st.previous = claimed
 	}
 	st.status, st.timeoutMillis, st.started = empty, timeoutMillis, record.NoTimestamp

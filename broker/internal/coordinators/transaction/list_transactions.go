@@ -34,6 +34,8 @@ func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsReq
 		}
 	}
 	producers := slices.Sorted(slices.Values(req.ProducerIDFilters))
+	// matches applies the producer id, state and duration filters. An empty list or a negative duration
+	// means no filter, and the duration filter exists from version 1 on.
 	matches := func(e *entry) bool {
 		_, listed := slices.BinarySearch(producers, int64(e.current.ID))
 		return (listed || len(producers) == 0) && (states[e.status] || len(req.StateFilters) == 0) &&
@@ -64,6 +66,8 @@ func idMatcher(pattern *string) (func(string) bool, error) {
 	if err != nil {
 		return nil, wire.ErrInvalidRegex
 	}
+	// With leftmost-longest matching, FindString returns the whole id whenever the pattern can match all of
+	// it.
 	re.Longest()
 	return func(id string) bool { return re.FindString(id) == id }, nil
 }

@@ -22,21 +22,24 @@ const (
 
 // MarkerWriter serves WriteTxnMarkers on a partition leader.
 type MarkerWriter struct {
-	timeouts
+	timeouts // of the requests in progress; provides start, NextWake and Wake
 	// Append appends a marker and calls done once, when it has committed or failed.
 	Append func(p Partition, marker record.Batch, done func(error))
 }
 
-// Write appends the request's markers and calls reply once. Clients may only abort, which
-// is how administrators end a hanging transaction (KIP-664).
+// Write appends the request's markers and calls reply once: when every append has a result, or at a
+// timeout. fromClient is false for a request from a coordinator. Clients may only abort, which is how
+// administrators end a hanging transaction (KIP-664).
 func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, image metadata.Image, at coordination.Moment, reply func(kmsg.Response)) {
 	wait := coordinatorMarkerTimeout
 	if fromClient {
 		wait = adminMarkerTimeout
 	}
+	// Every partition starts with REQUEST_TIMED_OUT, which the result of its append overwrites.
 	resp := wire.ErrorResponse(req, wire.ErrTimedOut).(*kmsg.WriteTxnMarkersResponse)
 	// missing counts the appends without a result, plus one until all have been started.
 	missing, timedOut := 1, false
+	// stop cancels the timeout, and reports false if it has already fired.
 	stop := w.start(at.Now.Add(wait), func() {
 		timedOut = true
 		reply(resp)
@@ -68,6 +71,7 @@ func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, 
 	countDown()
 }
 
+// decodeMarker returns the marker to append, or the error for all of its partitions.
 func decodeMarker(m *kmsg.WriteTxnMarkersRequestMarker, fromClient bool, image metadata.Image) (record.Marker, error) {
 	marker := record.Marker{Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch}
 	switch {
@@ -78,6 +82,8 @@ func decodeMarker(m *kmsg.WriteTxnMarkersRequestMarker, fromClient bool, image m
 	case m.ProducerID < 0 || m.ProducerEpoch < 0:
 		return marker, metadata.ErrInvalidRequest
 	case !fromClient:
+		// A coordinator adds the offset after its Prepare record, by which the partition recognizes a
+		// delayed duplicate of a marker.
 		decision, _ := wire.GetTag(&m.UnknownTags, tagDecision)
 		marker.Decision = record.Offset(decision)
 	}

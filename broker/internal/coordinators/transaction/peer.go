@@ -26,6 +26,8 @@ const (
 	tagTopicID = wire.FirstTag
 )
 
+// topicTags returns the tagged fields that carry the id of the named topic. They are empty if the image
+// lacks the topic.
 func topicTags(image metadata.Image, name string) (tags kmsg.Tags) {
 	if t, ok := image.Topic(name); ok {
 		wire.SetTagBytes(&tags, tagTopicID, t.ID[:])
@@ -59,16 +61,18 @@ func partitionOfKey(image metadata.Image, topic, key string) (Partition, bool) {
 	return Partition{topic, metadata.GroupPartition(key, t.Partitions)}, true
 }
 
+// peerVersion returns the version of an API that brokers use among themselves.
 func peerVersion(key kmsg.Key) int16 { return api.Lookup(key.Int16()).Peer.Version }
 
 var errNoResult = errors.New("partition missing from the response")
 
 // results is the outcome of a call for each of its partitions.
 type results struct {
-	err   error // of the whole call
-	codes map[Partition]int16
+	err   error               // of the whole call
+	codes map[Partition]int16 // the error codes in the response
 }
 
+// of returns the outcome for p, which is nil for a success. A partition that the response lacks has failed.
 func (r results) of(p Partition) error {
 	if code, ok := r.codes[p]; ok {
 		return wire.ErrorOf(code)
@@ -76,6 +80,8 @@ func (r results) of(p Partition) error {
 	return cmp.Or(r.err, errNoResult)
 }
 
+// markerRequest returns the request that ends e's transaction in the given partitions. e must be in a
+// Prepare state, so that e.offset is the offset of its Prepare record.
 func (s *shard) markerRequest(e *entry, partitions []Partition) *kmsg.WriteTxnMarkersRequest {
 	m := kmsg.WriteTxnMarkersRequestMarker{
 		ProducerID: int64(e.current.ID), ProducerEpoch: int16(e.current.Epoch), Committed: e.status == prepareCommit,
@@ -88,6 +94,7 @@ func (s *shard) markerRequest(e *entry, partitions []Partition) *kmsg.WriteTxnMa
 	return &kmsg.WriteTxnMarkersRequest{Version: peerVersion(kmsg.WriteTxnMarkers), Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
 }
 
+// markerResults decodes the response to one markerRequest. resp is nil if the call failed with err.
 func markerResults(resp kmsg.Response, err error) results {
 	r := results{err, map[Partition]int16{}}
 	if resp, ok := resp.(*kmsg.WriteTxnMarkersResponse); ok && len(resp.Markers) == 1 {
@@ -118,6 +125,8 @@ func (markerBatcher) Separate(resp kmsg.Response) (parts []kmsg.Response) {
 	return parts
 }
 
+// verifyRequest returns the request by which a partition leader asks the coordinator whether partitions are
+// in the transaction c. With c.Add, it asks the coordinator to add them.
 func verifyRequest(image metadata.Image, c Claim, partitions []Partition) *kmsg.AddPartitionsToTxnRequest {
 	t := kmsg.AddPartitionsToTxnRequestTransaction{
 		TransactionalID: c.TransactionalID, ProducerID: int64(c.Producer.ID), ProducerEpoch: int16(c.Producer.Epoch), VerifyOnly: !c.Add,
@@ -128,6 +137,7 @@ func verifyRequest(image metadata.Image, c Claim, partitions []Partition) *kmsg.
 	return &kmsg.AddPartitionsToTxnRequest{Version: peerVersion(kmsg.AddPartitionsToTxn), Transactions: []kmsg.AddPartitionsToTxnRequestTransaction{t}}
 }
 
+// verifyResults decodes the response to one verifyRequest. resp is nil if the call failed with err.
 func verifyResults(resp kmsg.Response, err error) results {
 	r := results{err, map[Partition]int16{}}
 	if resp, ok := resp.(*kmsg.AddPartitionsToTxnResponse); ok && len(resp.Transactions) == 1 {

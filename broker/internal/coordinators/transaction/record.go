@@ -58,6 +58,8 @@ func (st state) encode() []byte {
 	return v.AppendTo(make([]byte, 0, 128))
 }
 
+// decodeState decodes the value of a record, and rejects a state that the coordinator could not have
+// written.
 func decodeState(b []byte) (state, error) {
 	var v kmsg.TxnMetadataValue
 	if err := v.ReadFrom(b); err != nil {
@@ -77,12 +79,16 @@ func decodeState(b []byte) (state, error) {
 		}
 	}
 	st.partitions = sortedSet(st.partitions)
+	// owner is the producer that holds the id once any outstanding markers are written.
 	switch owner := st.settled().current; {
 	case v.Version < 0 || v.Version > valueVersion:
 		return state{}, fmt.Errorf("%w: value version %d", errMalformed, v.Version)
 	case st.status < empty || st.status > completeAbort || st.idle() && len(st.partitions) > 0:
+		// The status is not one that pawl uses, or there are partitions but no transaction in progress.
 		return state{}, fmt.Errorf("%w: state %d with %d partitions", errMalformed, st.status, len(st.partitions))
 	case st.current.ID < 0 || st.current.Epoch < 0 || owner.ID < 0 || owner.Epoch > MaxEpoch || !st.prepared() && st.nextID != record.NoProducer:
+		// An id or epoch is out of range, or there is a next producer id outside a Prepare state. Only
+		// markers may carry an epoch above MaxEpoch, which is why that limit applies to owner.
 		return state{}, fmt.Errorf("%w: producer id %d, epoch %d, next id %d", errMalformed, st.current.ID, st.current.Epoch, st.nextID)
 	}
 	return st, nil

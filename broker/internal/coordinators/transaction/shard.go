@@ -21,15 +21,17 @@ type shard struct {
 	image metadata.Image
 
 	ids         map[string]*entry
-	deadlines   map[string]clock.Instant // of the ids in Ongoing
-	completions map[string]*completion   // of the ids in a Prepare state
+	deadlines   map[string]clock.Instant // when the transaction of each id in the Ongoing state times out
+	completions map[string]*completion   // the progress of the markers of each id in a Prepare state
 
-	// When each map is next scanned, or clock.Never.
+	// expiryAt, deadlinesAt and completionsAt are when Wake next scans ids for idle ones, deadlines for
+	// timed-out transactions, and completions for due retries and waits. Each may be clock.Never.
 	expiryAt, deadlinesAt, completionsAt clock.Instant
 	// quietUntil is the earliest time of the next scan of deadlines.
 	quietUntil clock.Instant
 }
 
+// entry is the state of a transactional id, with the offset of the record that holds it.
 type entry struct {
 	state
 	offset record.Offset // of the record
@@ -46,7 +48,7 @@ func (c *Coordinator) newShard(_ int32, epoch record.LeaderEpoch, image metadata
 // Replay implements coordination.Shard.
 func (s *shard) Replay(e coordination.Entry) error {
 	if e.Txn != nil {
-		return nil // a marker: clients may add any partition to a transaction
+		return nil // a marker, which is here only because a client added this partition to a transaction
 	}
 	id, err := decodeKey(e.Key)
 	if err != nil {
@@ -63,7 +65,8 @@ func (s *shard) Replay(e coordination.Entry) error {
 	return err
 }
 
-// write records the next state of an id. committed may be nil.
+// write emits the record that sets an id's next state. s.ids changes only when the runtime replays that
+// record, after the current operation. committed, if not nil, runs once the record has committed.
 func write(id string, st state, committed coordination.Operation, at moment, fx *effects) {
 	st.updated = at.Time()
 	fx.Writes = append(fx.Writes, coordination.Write{Records: []coordination.Record{{Key: encodeKey(id), Value: st.encode()}}, Committed: committed})
@@ -82,7 +85,8 @@ func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 	}
 }
 
-// SetImage implements coordination.Shard. Markers follow their partitions' leaders.
+// SetImage implements coordination.Shard. It sends outstanding markers again if their partition has a new
+// leader. It skips a completion whose Prepare record has not committed, which has a nil unwritten map.
 func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at moment, fx *effects) {
 	s.image = image
 	for _, id := range keysWhere(s.completions, func(c *completion) bool { return c.unwritten != nil }) {
@@ -126,7 +130,8 @@ func (s *shard) checkWritable(id string) error {
 	return nil
 }
 
-// successor returns the producer that follows p: the next epoch, or a new id.
+// successor returns the producer that follows p: the same id with the next epoch, or a new id with epoch 0
+// if p is noProducer or its epochs are exhausted. It fails if no new id is available yet.
 func (s *shard) successor(p Producer) (Producer, error) {
 	if p != noProducer {
 		if p.Epoch < s.Config.MaxEpoch {

@@ -39,7 +39,7 @@ func producerOf(id int64, epoch int16) Producer {
 	return Producer{record.ProducerID(id), record.ProducerEpoch(epoch)}
 }
 
-// Partition names a partition, as transactions do.
+// Partition identifies a partition by topic name, as the transaction APIs and records do.
 type Partition struct {
 	Topic string
 	Index int32
@@ -55,7 +55,7 @@ func sortedSet(partitions []Partition) []Partition {
 	return slices.Compact(partitions)
 }
 
-// byTopic yields each run of partitions of one topic.
+// byTopic yields the topic and the indexes of each run of consecutive partitions of one topic.
 func byTopic(partitions []Partition) iter.Seq2[string, []int32] {
 	return func(yield func(string, []int32) bool) {
 		var indexes []int32
@@ -77,17 +77,18 @@ type state struct {
 	// version is the transaction version of the last transition.
 	version       int16
 	timeoutMillis int32
-	// current is the producer that owns the id. In a Prepare state it is what the
+	// current is the producer that owns the id. In a Prepare state it is the producer id and epoch that the
 	// markers carry.
 	current Producer
-	// previous is what current replaced, if its holder may retry the request that
-	// replaced it or recover from a timeout. It is noProducer once a new instance has
-	// taken over.
+	// previous is the producer before the last epoch bump. A client that still holds it may retry the
+	// request that caused the bump, or recover from a timeout with InitProducerId (KIP-360). It is
+	// noProducer once a new instance has taken over.
 	previous Producer
-	// nextID, in a Prepare state, replaces a producer id whose epochs are exhausted.
+	// nextID is set only in a Prepare state, if the epochs of current are exhausted. It becomes the
+	// producer id when the transaction completes. Otherwise it is record.NoProducer.
 	nextID           record.ProducerID
-	partitions       []Partition // a sorted set, never changed in place
-	started, updated record.Timestamp
+	partitions       []Partition      // a sorted set, never changed in place
+	started, updated record.Timestamp // when the last transaction began, and when this record was written
 }
 
 func (st state) prepared() bool { return st.status == prepareCommit || st.status == prepareAbort }
@@ -100,8 +101,9 @@ func (st state) includes(p Partition) bool {
 	return ok
 }
 
-// settled returns the state after any outstanding markers. Nothing can prevent that
-// transition, so requests are validated against it.
+// settled returns the state that follows once any outstanding markers are written: a Prepare state becomes
+// its Complete state, and any other is unchanged. Nothing can prevent that transition, so requests are
+// validated against the result.
 func (st state) settled() state {
 	switch st.status {
 	case prepareCommit:

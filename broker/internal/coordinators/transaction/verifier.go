@@ -32,8 +32,8 @@ type Verification struct {
 // Verifier sends a partition leader's verifications to their coordinators (KIP-890).
 // Kafka: AddPartitionsToTxnManager. The zero value is ready to use.
 type Verifier struct {
-	timeouts
-	queue []Verification
+	timeouts // of the calls in flight; provides start, NextWake and Wake
+	queue    []Verification
 }
 
 // Add queues a verification until Flush.
@@ -42,8 +42,9 @@ func (v *Verifier) Add(vn Verification) { v.queue = append(v.queue, vn) }
 // Queued reports whether Flush has work.
 func (v *Verifier) Queued() bool { return len(v.queue) > 0 }
 
-// Flush returns the calls for the queued verifications. The partitions of one produce
-// request share a call, and so one record at the coordinator.
+// Flush empties the queue, and returns the calls that the caller must send. Consecutive verifications with
+// the same Claim, such as the partitions of one produce request, share a call, and so one record at the
+// coordinator. Verifications that cannot be sent get their error before Flush returns.
 func (v *Verifier) Flush(image metadata.Image, now clock.Instant) (calls []coordination.Call) {
 	for v.Queued() {
 		n := 1
@@ -62,11 +63,15 @@ func (v *Verifier) Flush(image metadata.Image, now clock.Instant) (calls []coord
 	return calls
 }
 
+// call builds the request for verifications that have the same Claim, and starts its timeout. Their Done
+// callbacks run at the response or at the timeout, whichever comes first.
 func (v *Verifier) call(image metadata.Image, run []Verification, now clock.Instant) (coordination.Call, error) {
 	id, err := validID(run[0].TransactionalID)
 	if err != nil {
 		return coordination.Call{}, err
 	}
+	// The coordinator is the leader of the id's partition of __transaction_state. If that topic does not
+	// exist, leaderOf returns NoNode.
 	home, _ := partitionOfKey(image, metadata.TransactionState, id)
 	leader, _ := leaderOf(image, home)
 	if leader == metadata.NoNode {
