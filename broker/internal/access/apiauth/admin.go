@@ -1,6 +1,9 @@
 package apiauth
 
 // This file has the authorization rules of the APIs that administer topics, configs and reassignments.
+// In a rule, c.require rejects the whole request if it is given an error, and narrow removes the denied
+// entries from a list of the request. c.acl is the permission that the API table lists for the API, and
+// c.tableACL checks it on a named resource.
 
 import (
 	"fmt"
@@ -38,6 +41,8 @@ func init() {
 		})
 	})
 	rule(func(c *check, req *kmsg.AlterPartitionAssignmentsRequest) {
+		// pawl's requests to balance replicas travel in a tagged field of this API. Asking for the status
+		// of a balance changes nothing, so it needs only DESCRIBE.
 		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceStatus {
 			c.require(c.cluster(describe)) // like ListPartitionReassignments
 		} else {
@@ -54,7 +59,8 @@ func (c *check) createTopic(name string) error {
 	return c.topic(create, name)
 }
 
-// createTopics also withholds a new topic's settings from a client without DESCRIBE_CONFIGS.
+// createTopics authorizes the creation of each topic. It also withholds a new topic's settings from a
+// client without DESCRIBE_CONFIGS.
 func createTopics(c *check, req *kmsg.CreateTopicsRequest) {
 	narrow(c, "Topics", req.Topics, func(t *kmsg.CreateTopicsRequestTopic) error { return c.createTopic(t.Topic) })
 	edit(c, func(resp *kmsg.CreateTopicsResponse, access *authorizer.Access) {
@@ -84,6 +90,8 @@ func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
 		}
 		return err
 	}
+	// Before version 6 the request has a list of names, TopicNames, whose results are in the response's
+	// Topics. From version 6 on, each entry has either a name or an id.
 	if req.Version < 6 {
 		narrow(c, "TopicNames>Topics", req.TopicNames, byName)
 		return
@@ -100,6 +108,8 @@ func deleteTopics(c *check, req *kmsg.DeleteTopicsRequest) {
 		}
 		return c.topicID(c.acl.Operation, t.TopicID)
 	})
+	// The error for a topic that was denied by id has no name. Add the name if the client may describe the
+	// topic. The edit runs after c has been reused, so it takes the image from a local variable.
 	image := c.image
 	edit(c, func(resp *kmsg.DeleteTopicsResponse, access *authorizer.Access) {
 		for i := range resp.Topics {

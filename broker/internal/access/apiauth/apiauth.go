@@ -6,8 +6,9 @@
 // response. Listings are filtered on their way out. Produce and Fetch are not narrowed:
 // package partition reports their errors.
 //
-// An API whose row in the table requires a cluster permission needs no code here. Any
-// other API that is not public is denied until it has a rule.
+// The API table (package api) lists the main permission of each API. If that is a cluster
+// permission, the API needs no code here. Any other API that is not public is denied until it
+// has a rule: a function that authorizes its requests.
 package apiauth
 
 import (
@@ -46,15 +47,15 @@ func NewChecker(cfg metadata.BrokerConfig) *Checker {
 	return &Checker{check{autoCreate: cfg.AutoCreateTopics()}}
 }
 
-// Check authorizes a request of the API a. It leaves r.Body unchanged, and sets the errors
-// of denied batches in r.Produce.
+// Check authorizes a request of the API a for a client that has the permissions in access. It leaves r.Body
+// unchanged, and sets the errors of denied batches in r.Produce.
 func (k *Checker) Check(a *api.API, r *wire.Request, access *authorizer.Access, image metadata.Image) Decision {
 	c := &k.c
 	c.Request, c.acl, c.access, c.image, c.batches, c.listener = r.Body, a.ACL, access, image, r.Produce, r.Listener
 	switch rule, ok := rules.Lookup(r.Body); {
 	case ok:
 		rule(c)
-	case a.ACL.Public:
+	case a.ACL.Public: // no permission is needed
 	case a.ACL.Resource == authorizer.Cluster:
 		c.require(c.tableACL(authorizer.ClusterName))
 	default:
@@ -67,7 +68,8 @@ func (k *Checker) Check(a *api.API, r *wire.Request, access *authorizer.Access, 
 
 var rules api.Registry[func(*check)]
 
-// rule registers how an API is authorized. The check is reused, so edits must not refer to it.
+// rule registers the function that authorizes the requests of type R. The response edits that f adds must
+// not refer to the check, because the Checker may reuse it for another request before they run.
 func rule[R kmsg.Request](f func(*check, R)) {
 	//pawl:allow global only init functions register rules
 	rules.Register(api.KeyOf[R](), func(c *check) { f(c, c.Request.(R)) })
@@ -90,15 +92,16 @@ const (
 // check is the authorization of one request in progress.
 type check struct {
 	Decision
-	autoCreate bool
+	autoCreate bool    // auto.create.topics.enable
 	acl        api.ACL // the permission that the API table lists for this API
 	access     *authorizer.Access
 	image      metadata.Image
-	batches    []wire.ProduceEntry
-	listener   string
+	batches    []wire.ProduceEntry // of a Produce request, one per partition
+	listener   string              // on which the request arrived
 }
 
-// authorize returns the resource type's authorization error unless the operation is allowed.
+// authorize returns the resource type's authorization error unless the operation is allowed. It records the
+// first denied permission in c.Denial, but does not reject the request; require does that.
 func (c *check) authorize(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) error {
 	if c.access.Allows(op, resource, name) {
 		return nil

@@ -1,6 +1,8 @@
 package apiauth
 
-// This file has the authorization rules of FindCoordinator and the consumer group APIs.
+// This file has the authorization rules of FindCoordinator and the consumer group APIs. c.acl is the
+// permission that the API table lists for the API, and c.tableACL checks it on a named resource. single
+// registers an API that needs nothing else.
 
 import (
 	"slices"
@@ -29,6 +31,9 @@ func (c *check) narrowGroups(groups []string) {
 	narrow(c, "Groups", groups, func(group *string) error { return c.tableACL(*group) })
 }
 
+// findCoordinator authorizes each key as a group id or a transactional id, according to the coordinator
+// type. Any other type needs CLUSTER_ACTION. Before version 4 a request has one key, and is rejected as a
+// whole. From version 4 on, only the denied keys are removed from it.
 func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) {
 	const groupKey, transactionKey = 0, 1
 	test := func(key *string) error {
@@ -50,6 +55,8 @@ func findCoordinator(c *check, req *kmsg.FindCoordinatorRequest) {
 	}
 }
 
+// listGroups lists all groups for a client with DESCRIBE on the cluster. For any other, it removes the
+// groups that the client may not describe from the response.
 func listGroups(c *check, _ *kmsg.ListGroupsRequest) {
 	if c.access.AllowsCluster(describe) {
 		return
@@ -61,6 +68,8 @@ func listGroups(c *check, _ *kmsg.ListGroupsRequest) {
 	})
 }
 
+// describeGroups removes the denied groups from the request, and adds the client's authorized operations to
+// the response if the request asks for them (KIP-430).
 func describeGroups(c *check, req *kmsg.DescribeGroupsRequest) {
 	c.narrowGroups(req.Groups)
 	edit(c, func(resp *kmsg.DescribeGroupsResponse, access *authorizer.Access) {

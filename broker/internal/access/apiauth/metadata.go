@@ -24,6 +24,8 @@ func metadataRule(c *check, req *kmsg.MetadataRequest) {
 	if !c.require(wire.ValidateMetadata(req)) {
 		return
 	}
+	// A topic needs the permission that the API table lists (c.acl). A topic that the request would
+	// auto-create also needs the permission to create it. Before version 4, every request allows that.
 	kept, rejected := split(req.Topics, func(t *kmsg.MetadataRequestTopic) error {
 		if byID(t) {
 			return c.topicID(c.acl.Operation, t.TopicID)
@@ -43,6 +45,7 @@ func metadataRule(c *check, req *kmsg.MetadataRequest) {
 		if rejected != nil && len(kept) == 0 {
 			resp.Topics = nil // in version 0 the empty list asked for all topics
 		}
+		// Filter a listing of all topics.
 		resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool {
 			return t.Topic != nil && !access.Allows(describe, authorizer.Topic, *t.Topic)
 		})
@@ -51,6 +54,8 @@ func metadataRule(c *check, req *kmsg.MetadataRequest) {
 				t.AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *t.Topic)
 			}
 		}
+		// Add an error for each rejected topic, once even if the request repeats it. A topic that was
+		// requested by id gets no name.
 		type reference struct {
 			name string
 			id   metadata.TopicID
@@ -75,6 +80,8 @@ func byID(t *kmsg.MetadataRequestTopic) bool {
 	return t.TopicID != metadata.TopicID{} || t.Topic == nil
 }
 
+// clusterOperations returns the bit field of the client's authorized operations on the cluster. It is empty
+// for a client without DESCRIBE on the cluster.
 func clusterOperations(access *authorizer.Access) int32 {
 	if !access.AllowsCluster(describe) {
 		return 0
@@ -105,10 +112,13 @@ func describeCluster(c *check, req *kmsg.DescribeClusterRequest) {
 // that neither a page of the response nor its cursor reveals the name of a denied topic.
 func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest) {
 	type topic = kmsg.DescribeTopicPartitionsRequestTopic
+	// page is the request that the handler will get. first is the topic at which the cursor resumes the
+	// listing, which is in name order, or "" without a cursor.
 	page, first := *req, ""
 	isFirst := func(t topic) bool { return t.Topic == first }
 	if req.Cursor != nil {
 		first = req.Cursor.Topic
+		// If the request lists topics, the cursor must name one of them.
 		if req.Cursor.Partition < 0 || len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isFirst) {
 			c.require(metadata.ErrInvalidRequest)
 			return
@@ -122,9 +132,12 @@ func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest)
 			}
 		}
 	}
+	// If the cursor's topic will not be in the list, drop the cursor. The listing then starts at the next
+	// topic.
 	if !slices.ContainsFunc(page.Topics, isFirst) || !c.access.Allows(describe, authorizer.Topic, first) {
 		page.Cursor = nil
 	}
+	// The handler would take an empty list to mean all topics, so respond here.
 	if c.Request = &page; len(page.Topics) == 0 {
 		c.respond(req.ResponseKind())
 		return
@@ -134,5 +147,6 @@ func describeTopicPartitions(c *check, req *kmsg.DescribeTopicPartitionsRequest)
 			resp.Topics[i].AuthorizedOperations = access.AuthorizedOperations(authorizer.Topic, *resp.Topics[i].Topic)
 		}
 	})
+	// Remove the denied topics that the client named itself. They get an error in the response.
 	narrow(c, "Topics", page.Topics, func(t *topic) error { return c.tableACL(t.Topic) })
 }

@@ -35,9 +35,11 @@ func split[E any](entries []E, test func(*E) error) (kept []E, rejected []reject
 	return kept, rejected
 }
 
-// narrow removes the entries that fail a test from a list of the request, and adds their
-// errors to the response. If none is left, the handler does not run. As in the API table,
-// a list whose name differs in the response is written "RequestName>ResponseName".
+// narrow removes the entries that fail a test from a list of the request, and adds their errors to the
+// response. If none is left, the handler does not run.
+//
+// list is the name of the request's struct field that holds entries. The response's field for their results
+// has the same name, or else list is written "RequestName>ResponseName", as in the API table.
 func narrow[E any](c *check, list string, entries []E, test func(*E) error) {
 	kept, rejected := split(entries, test)
 	if rejected == nil {
@@ -45,6 +47,8 @@ func narrow[E any](c *check, list string, entries []E, test func(*E) error) {
 	}
 	in, out, _ := strings.Cut(list, ">")
 	out = cmp.Or(out, in)
+	// Get the result of each rejected entry from the error response to a request that has only that entry.
+	// The results are appended to the real response later.
 	failures := field(c.Request.ResponseKind(), out)
 	for _, r := range rejected {
 		resp := wire.ErrorResponse(withField(c.Request, in, []E{r.entry}), r.err)
@@ -67,6 +71,7 @@ func withField(req kmsg.Request, name string, value any) kmsg.Request {
 	return clone
 }
 
+// field returns the named field of the struct that message points to.
 func field(message any, name string) reflect.Value {
 	return reflect.ValueOf(message).Elem().FieldByName(name)
 }

@@ -1,6 +1,7 @@
 package apiauth
 
-// This file has the authorization rules of OffsetCommit, OffsetDelete and OffsetFetch.
+// This file has the authorization rules of OffsetCommit, OffsetDelete and OffsetFetch. Each needs a
+// permission on the group, which c.tableACL takes from the API table, and another on each topic.
 
 import (
 	"slices"
@@ -58,8 +59,8 @@ func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
 	})
 }
 
-// offsetFetch changes nothing, so topics are authorized in the response. A denied topic gets
-// an error if the request names it, and is omitted otherwise.
+// offsetFetch authorizes groups in the request, but topics only in the response, which is safe because the
+// request changes nothing. A denied topic gets an error if the request names it, and is omitted otherwise.
 func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 	if req.Version < batchedOffsetsVersion {
 		if c.require(c.tableACL(req.Group)) {
@@ -79,6 +80,7 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 		}
 		return groupTopic{group: group, topic: topic}
 	}
+	// named has the topics that the request lists for each group, by id or by name as the version requires.
 	named, image := map[groupTopic]bool{}, c.image
 	for _, g := range req.Groups {
 		for _, t := range g.Topics {
@@ -89,6 +91,8 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 	edit(c, func(resp *kmsg.OffsetFetchResponse, access *authorizer.Access) {
 		for i := range resp.Groups {
 			g := &resp.Groups[i]
+			// For a denied topic, the callback overwrites its offsets with the error in place, and then
+			// deletes the topic unless the request named it.
 			g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
 				err := describeOffsets(t, req.Version, image, access)
 				if err == nil {

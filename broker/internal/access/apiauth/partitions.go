@@ -1,6 +1,8 @@
 package apiauth
 
-// This file has the authorization rules of the APIs that partition leaders serve.
+// This file has the authorization rules of the APIs that partition leaders serve. c.acl is the
+// permission that the API table lists for the API, and c.tableACL checks it on a named resource. narrow
+// removes the denied entries from a list of the request, and adds their errors to the response.
 
 import (
 	"slices"
@@ -24,6 +26,7 @@ func init() {
 		narrow(c, "Topics", req.Topics, func(t *kmsg.DeleteRecordsRequestTopic) error { return c.tableACL(t.Topic) })
 	})
 	rule(func(c *check, req *kmsg.OffsetForLeaderEpochRequest) {
+		// A client with CLUSTER_ACTION, such as a broker, may ask about every topic.
 		if !c.access.AllowsCluster(clusterAction) {
 			narrow(c, "Topics", req.Topics, func(t *kmsg.OffsetForLeaderEpochRequestTopic) error { return c.tableACL(t.Topic) })
 		}
@@ -43,6 +46,8 @@ const produceTopicIDVersion = 13
 // produce sets the error of each denied batch. An unknown topic id is left to the handler, which runs on
 // the same metadata and must record that the batch's producer sequence was rejected.
 func produce(c *check, req *kmsg.ProduceRequest) {
+	// If any batch is transactional, the whole request needs WRITE on its transactional id, and is denied
+	// if it names none.
 	transactional := func(e wire.ProduceEntry) bool { return e.Err == nil && e.Batch.Transactional() }
 	if slices.ContainsFunc(c.batches, transactional) {
 		err := wire.ErrTransactionalIDAuthorization
@@ -54,6 +59,8 @@ func produce(c *check, req *kmsg.ProduceRequest) {
 			return
 		}
 	}
+	// c.batches has one entry for each partition of the request, in order, so each topic takes the next
+	// len(t.Partitions) of them.
 	batches := c.batches
 	for i := range req.Topics {
 		t := &req.Topics[i]

@@ -1,6 +1,8 @@
 package apiauth
 
-// This file has the authorization rules of the transaction APIs and InitProducerId.
+// This file has the authorization rules of the transaction APIs and InitProducerId. c.tableACL checks
+// the permission that the API table lists for the API, on a named resource, and c.require rejects the
+// whole request if it is given an error.
 
 import (
 	"slices"
@@ -31,6 +33,7 @@ func init() {
 		}
 	})
 	rule(func(c *check, _ *kmsg.WriteTxnMarkersRequest) {
+		// Either CLUSTER_ACTION or the API table's permission on the cluster is enough.
 		if !c.access.AllowsCluster(clusterAction) {
 			c.require(c.tableACL(authorizer.ClusterName))
 		}
@@ -67,9 +70,12 @@ func addPartitionsToTxn(c *check, req *kmsg.AddPartitionsToTxnRequest) {
 	denied := func(t kmsg.AddPartitionsToTxnRequestTopic) bool {
 		return metadata.IsInternal(t.Topic) || c.topic(write, t.Topic) != nil
 	}
+	// Stop here if the transactional id is denied, which has rejected the request, or if no topic is
+	// denied, which lets the request through.
 	if !c.require(c.tableACL(req.TransactionalID)) || !slices.ContainsFunc(req.Topics, denied) {
 		return
 	}
+	// Start with OPERATION_NOT_ATTEMPTED for every partition, and overwrite it for denied and unknown ones.
 	resp := wire.ErrorResponse(req, metadata.ErrNotAttempted).(*kmsg.AddPartitionsToTxnResponse)
 	resp.ErrorCode = wire.CodeNone
 	for i, t := range req.Topics {

@@ -56,6 +56,8 @@ type Line struct {
 // Log applies the rate limits. The zero value is ready. It is not safe for concurrent use.
 type Log struct{ budgets [kinds]budget }
 
+// budget counts the lines of one kind, in total and by client, in the rate limit window that ends at
+// endsAt.
 type budget struct {
 	endsAt     clock.Instant
 	total      int
@@ -68,8 +70,8 @@ type clientKey struct {
 	address   string
 }
 
-// Line returns the line for an event, or false if the rate limit suppresses it. The next line
-// of the kind then has the count. Text values are copied, so they may share a request's bytes.
+// Line returns the line for an event, or false if the rate limit suppresses it. The next line of the same
+// kind then reports how many were suppressed. Text values are copied, so they may share a request's bytes.
 func (l *Log) Line(now clock.Instant, kind Kind, client wire.RequestContext, attrs ...slog.Attr) (Line, bool) {
 	r, b, key := rules[kind], &l.budgets[kind], clientKey{client.Principal, client.ClientHost}
 	if now >= b.endsAt {
@@ -99,6 +101,7 @@ func (l *Log) Line(now clock.Instant, kind Kind, client wire.RequestContext, att
 	return Line{r.level, r.message, all}, true
 }
 
+// clip returns a copy of text that is truncated to maxValueBytes.
 func clip(text string) string {
 	if len(text) > maxValueBytes {
 		return text[:maxValueBytes] + "..."

@@ -130,6 +130,8 @@ func createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse
 	for _, result := range resp.Topics {
 		var detail []string
 		if t := requested[result.Topic]; t != nil {
+			// The request has -1 for a default, and the response has -1 if it does not report the value.
+			// max picks the one that is known.
 			detail = append(detail, fmt.Sprintf("partitions=%d replicas=%d", max(t.NumPartitions, result.NumPartitions), max(t.ReplicationFactor, result.ReplicationFactor)))
 			for _, c := range t.Configs {
 				detail = append(detail, setting(c.Name, "=", c.Value, result.ErrorCode))
@@ -171,6 +173,7 @@ func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse
 	if req.ElectionType != 0 {
 		kind = "unclean"
 	}
+	// A tagged field of pawl's own names the replica to elect.
 	if node, ok := wire.GetTag(&req.UnknownTags, wire.TagReplica); ok {
 		kind += fmt.Sprint(" replica=", node)
 	}
@@ -184,6 +187,9 @@ func electLeaders(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse
 	}
 }
 
+// reassign describes AlterPartitionReassignments. A tagged field of pawl's own can turn that request into a
+// balance request, which changes a topic's replication factor or acts on the whole cluster. A dry run and a
+// status query change nothing, and are not logged.
 func reassign(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse, add report) {
 	if b, _ := wire.BalanceRequestOf(req); b != nil {
 		switch {

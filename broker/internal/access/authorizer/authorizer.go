@@ -55,8 +55,8 @@ func (a Authorizer) SuperUser(p wire.Principal) bool {
 	return p == wire.NodePrincipal || slices.Contains(a.superUsers, p.String())
 }
 
-// For returns what a client may do. The ACLs must be those of a node that has caught up
-// with the metadata log.
+// For returns what a client may do, or nil if it is unrestricted. The ACLs must be those of a node that has
+// caught up with the metadata log.
 func (a Authorizer) For(acls metadata.ACLSet, client wire.RequestContext) *Access {
 	if !a.enabled || a.SuperUser(client.Principal) {
 		return nil
@@ -87,6 +87,8 @@ func (a *Access) AuthorizedOperations(resource kmsg.ACLResourceType, name string
 	return int32(a.operations(resource, name) & supported(resource))
 }
 
+// operations returns the set of operations that the client may perform on a resource, from the cache if
+// there is one.
 func (a *Access) operations(resource kmsg.ACLResourceType, name string) operations {
 	switch {
 	case a == nil:
@@ -97,6 +99,8 @@ func (a *Access) operations(resource kmsg.ACLResourceType, name string) operatio
 	return a.evaluate(resource, name)
 }
 
+// evaluate computes that set from the ACLs on the literal, wildcard and prefixed patterns that match the
+// resource. An allowed operation may imply others, as READ implies DESCRIBE.
 func (a *Access) evaluate(resource kmsg.ACLResourceType, name string) operations {
 	patterns := a.acls.Patterns(resource, name)
 	if len(patterns) == 0 && a.allowIfNoACL {
@@ -137,6 +141,8 @@ func (a *Access) WritesAnyTopic() bool {
 	return *a.memo.writesAnyTopic
 }
 
+// findWritableTopic is WritesAnyTopic without the cache. It takes a sample name from each of the client's
+// topic ACLs that covers WRITE, and evaluates that name in full, since a DENY may override the ACL.
 func (a *Access) findWritableTopic() bool {
 	const write = kmsg.ACLOperationWrite
 	if a.Allows(write, Topic, "") { // only the wildcard matches the empty name

@@ -23,8 +23,9 @@ type Cache struct {
 	Authorizer
 	acls    metadata.ACLSet
 	clients map[client]*Access
-	bytes   int
+	bytes   int // the estimated size of all entries
 
+	// last and lastAccess are the argument and result of the previous call of For, which save a map lookup.
 	last       client
 	lastAccess *Access
 }
@@ -34,7 +35,8 @@ type client struct {
 	host      string
 }
 
-// For is Authorizer.For with remembered decisions.
+// For is Authorizer.For with remembered decisions. It empties the cache first if the ACLs have changed or
+// the cache is full. A nil result means that the client is unrestricted.
 func (c *Cache) For(acls metadata.ACLSet, ctx wire.RequestContext) *Access {
 	if !c.enabled {
 		return nil

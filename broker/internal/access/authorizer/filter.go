@@ -12,6 +12,7 @@ import (
 
 // Validate returns a metadata.ErrInvalidRequest unless an ACL may be created.
 func Validate(a metadata.ACL) error {
+	// The range checks exclude UNKNOWN and ANY, which come first in Kafka's enumerations.
 	var problem string
 	switch {
 	case a.Resource < Topic || a.Resource > kmsg.ACLResourceTypeUser:
@@ -43,6 +44,7 @@ type Filter kmsg.DeleteACLsRequestFilter
 
 // Validate returns a metadata.ErrInvalidRequest if a field has an unknown value.
 func (f *Filter) Validate() error {
+	// Each of Kafka's enumerations has UNKNOWN as 0, then ANY, and then the specific values.
 	if f.ResourceType < kmsg.ACLResourceTypeAny || f.ResourceType > kmsg.ACLResourceTypeUser ||
 		f.ResourcePatternType < kmsg.ACLResourcePatternTypeAny || f.ResourcePatternType > kmsg.ACLResourcePatternTypePrefixed ||
 		f.Operation < kmsg.ACLOperationAny || f.Operation > twoPhaseCommit ||

@@ -11,9 +11,11 @@ import (
 // maxDebt is the longest throttle time that the protocol can express.
 const maxDebt = math.MaxInt32 * time.Millisecond
 
-// Account is the usage of the clients that share one quota. It is a token bucket kept as the
-// time at which all usage is paid for (the generic cell rate algorithm), so the long-run rate
-// is exact. A nil *Account has no limit.
+// Account is the usage of the clients that share one quota. It is a token bucket kept as a single time (the
+// generic cell rate algorithm), so the long-run rate is exact. Usage is converted to the time that the
+// quota needs to allow it, which advances paidUntil. If paidUntil is in the future, the difference is the
+// debt, for which the clients are throttled. If it is in the past, the difference is saved quota. A nil
+// *Account has no limit.
 type Account struct {
 	kind       Kind
 	millionths uint64        // the quota's value, multiplied by a million
@@ -21,7 +23,8 @@ type Account struct {
 	paidUntil  clock.Instant
 }
 
-// Charge records usage.
+// Charge records usage, in the unit of the account's Kind. At most burst of saved quota counts toward it,
+// and the debt is capped at maxDebt.
 func (a *Account) Charge(units int64, now clock.Instant) {
 	if a != nil {
 		cost := scale(uint64(units), a.kind.nanosPerUnit(), a.millionths)
@@ -53,10 +56,10 @@ func (a *Account) setQuota(millionths uint64, now clock.Instant) {
 // idle reports whether the account has saved up its whole burst, and so is the same as a new one.
 func (a *Account) idle(now clock.Instant) bool { return a.paidUntil <= now.Add(-a.burst) }
 
-// scale returns n*mul/div, and at most maxDebt.
+// scale returns n*mul/div, and at most maxDebt. The product has 128 bits, so it cannot overflow.
 func scale(n, mul, div uint64) time.Duration {
 	hi, lo := bits.Mul64(n, mul)
-	if hi >= div {
+	if hi >= div { // the quotient would not fit in 64 bits
 		return maxDebt
 	}
 	quotient, _ := bits.Div64(hi, lo, div)

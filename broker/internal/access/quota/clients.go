@@ -9,8 +9,9 @@ import (
 
 // Clients choose their ids, so the memory for them is limited.
 const (
+	// maxTableBytes limits each of the maps Clients.resolved and Clients.accounts.
 	maxTableBytes = 16 << 20
-	entryBytes    = 192 // without the names
+	entryBytes    = 192 // the estimated size of a map entry, without the names
 	sweepEvery    = 10 * time.Second
 )
 
@@ -23,7 +24,7 @@ type Clients struct {
 	Burst [Kinds]time.Duration
 
 	quotas        metadata.QuotaSet
-	resolved      map[Client][Kinds]*Account // a cache
+	resolved      map[Client][Kinds]*Account // a cache of the results of Accounts, valid for quotas
 	resolvedBytes int
 	accounts      map[accountKey]*Account
 	accountBytes  int
@@ -39,7 +40,8 @@ func (k accountKey) bytes() int {
 	return entryBytes + len(k.entity.User.Name) + len(k.entity.ClientID.Name)
 }
 
-// Accounts returns a client's account of each kind. They are valid until the next call.
+// Accounts returns a client's account of each kind, with nil where no quota applies. They are valid until
+// the next call.
 func (c *Clients) Accounts(quotas metadata.QuotaSet, client Client, now clock.Instant) [Kinds]*Account {
 	if c.accounts == nil || now >= c.sweepAt {
 		c.sweep(now)
@@ -101,7 +103,7 @@ func (c *Clients) account(kind Kind, q *metadata.ClientQuota, client Client, now
 	return a
 }
 
-// sweep drops the idle accounts.
+// sweep drops the idle accounts, which are equal to new ones, and the cache that may point to them.
 func (c *Clients) sweep(now clock.Instant) {
 	kept := map[accountKey]*Account{}
 	c.accountBytes = 0

@@ -34,7 +34,9 @@ func (k Kind) nanosPerUnit() uint64 {
 
 // Validate returns an error unless a quota may be set to its value.
 func Validate(q *metadata.ClientQuota) error {
-	// The bits of positive floats are ordered like their values, and those of negative ones are greater.
+	// The value is a float64, but is checked by its IEEE 754 bits, because the deterministic core uses only
+	// integers. The bits of positive floats are ordered like their values, and those of NaNs and negative
+	// floats are greater than those of infinity. The constants are the bits of +Inf and of 2^63.
 	const infinityBits, maxInt64Bits = 0x7ff << 52, (1023 + 63) << 52
 	byteRate := q.Key == Produce.String() || q.Key == Fetch.String()
 	switch {

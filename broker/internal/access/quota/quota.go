@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// unlimited is the rate, in bytes per second, from which nothing is limited. With
-	// maxIdleMillis it keeps the arithmetic within 64 bits.
+	// unlimited is the rate, in bytes per second, from which nothing is limited. maxIdleMillis is the
+	// longest time that one refill credits. Together they keep the arithmetic within 64 bits.
 	unlimited     = 1 << 36
 	maxIdleMillis = 1 << 24
 	// burstMillis is how much unused rate a bucket saves up.
@@ -19,8 +19,9 @@ const (
 // Bucket is a token bucket that may go into debt, since the size of a fetch is known
 // only afterwards. The zero Bucket has no limit.
 type Bucket struct {
-	limited  bool
-	rate     int64 // bytes per second
+	limited bool
+	rate    int64 // bytes per second
+	// balance is negative for a debt. Its unit makes rate the amount that one millisecond adds.
 	balance  int64 // thousandths of a byte
 	refilled clock.Instant
 }
@@ -66,5 +67,6 @@ func (b *Bucket) ReadyAt() clock.Instant {
 	case b.rate == 0:
 		return clock.Never
 	}
+	// The debt (-balance) divided by the rate, rounded up, is the number of milliseconds that repay it.
 	return b.refilled.Add(time.Duration(min((b.rate-1-b.balance)/b.rate, maxIdleMillis)) * time.Millisecond)
 }

@@ -18,11 +18,15 @@ const (
 	saltBytes         = 32
 	maxBootstrapUsers = 100
 
+	// fieldSyntax matches key=value or key="value". Its groups are the key, the quoted value and the
+	// unquoted value, so one of the last two is empty.
 	fieldSyntax = `\s*(\w+)=(?:"([^"]*)"|([^",\]]*))`
 )
 
 var (
 	fieldPattern = regexp.MustCompile(fieldSyntax)
+	// entryPattern matches the first entry of a text with its separator. Group 1 is the size of the hash in
+	// bits, and group 2 the fields between the brackets.
 	entryPattern = regexp.MustCompile(`^SCRAM-SHA-(256|512)=\[(` + fieldSyntax + `(?:,` + fieldSyntax + `)*)\]\s*(?:;\s*|$)`)
 )
 
@@ -53,6 +57,7 @@ func ParseUsers(text string, random io.Reader) (users []metadata.SCRAMCredential
 // Differing returns the users whose password in text does not match their credential in the image. text
 // must be valid for ParseUsers. Users without a stored credential are skipped.
 func Differing(text string, image metadata.Image) (users []string) {
+	// Each iteration takes one entry from the front of text.
 	for match := entryPattern.FindStringSubmatch(strings.TrimSpace(text)); match != nil; match = entryPattern.FindStringSubmatch(text) {
 		text = strings.TrimSpace(text)[len(match[0]):]
 		mechanism := mechanismOf(match[1])
@@ -78,7 +83,8 @@ func mechanismOf(bits string) metadata.SCRAMMechanism {
 	return metadata.SCRAMSHA256
 }
 
-// parseUser builds a credential from the fields between the brackets of one entry.
+// parseUser builds a credential from the fields between the brackets of one entry. If a field is repeated,
+// the last value wins. It reads from random only for a password without a salt.
 func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader) (none metadata.SCRAMCredential, err error) {
 	var (
 		name, password string
@@ -108,6 +114,8 @@ func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader)
 		return none, err
 	}
 	newHash := hashOf(mechanism)
+	// A salted password of the right size is used as it is. A plain password is salted here. Having both,
+	// or neither, is an error.
 	switch size := newHash().Size(); {
 	case password == "" && len(salted) == size:
 	case password == "" || salted != nil:

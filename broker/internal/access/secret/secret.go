@@ -68,6 +68,8 @@ func Redact(b []byte) []byte {
 // Boundary returns the first position, from end on, at which b can be split without
 // splitting a frame.
 func Boundary(b []byte, end int) int {
+	// Try every position from which a frame of the maximum size could reach end. A frame that does moves
+	// end past it, which extends the search.
 	for at := max(end-headerBytes-MaxBytes-crc32.Size, 0); at < end; at++ {
 		if _, rest, ok := Cut(b[at:]); ok {
 			end = max(end, len(b)-len(rest))
