@@ -21,6 +21,8 @@ type Detector struct {
 	// Min and Max bound the timeout. Max wins if they conflict.
 	Min, Max time.Duration
 
+	// mean and deviation are moving averages of the gaps and of their distance from the mean, in which each
+	// new gap has a weight of 1/16. peak is the longest recent gap.
 	mean, deviation, peak time.Duration
 }
 
@@ -36,10 +38,12 @@ func (d *Detector) Observe(gap time.Duration) {
 
 // Age lets the peak decay for elapsed time. Callers use it for periods in which no event was expected.
 func (d *Detector) Age(elapsed time.Duration) {
+	// This subtracts peak * elapsed / peakMemory, in an order and in units that avoid an overflow.
 	d.peak -= d.peak / (peakMemory / time.Microsecond / 1000) * (min(elapsed, peakMemory) / time.Microsecond) / 1000
 }
 
-// Timeout is the silence after which the signal's source has probably failed.
+// Timeout is the silence after which the signal's source has probably failed. It is the larger of the
+// estimate from the mean and deviation, and one and a half times the peak, kept between Min and Max.
 func (d *Detector) Timeout() time.Duration {
 	return min(max(d.Min, d.mean+deviations*d.deviation, d.peak*3/2), d.Max)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// Replicas are copied for the sake of bytes only between nodes that differ by more
-	// than tolerancePercent of the mean and by more than toleranceBytes. Otherwise every
+	// Replicas are copied for the sake of bytes only between nodes that differ by more than
+	// tolerancePercent of the mean bytes per node, and by more than toleranceBytes. Otherwise every
 	// rebalance of a cluster in use would move something.
 	tolerancePercent = 20
 	toleranceBytes   = 64 << 20
@@ -18,8 +18,9 @@ const (
 	freeTolerancePercent = 2
 )
 
-// evenBytes returns a stage that swaps large replicas for small ones, which leaves the replica counts
-// unchanged. Unless mayCopy is set, it makes only swaps that add no copy to the plan.
+// evenBytes returns a stage (a function that the planner calls until it returns false) that swaps large
+// replicas for small ones, which leaves the replica counts unchanged. Unless mayCopy is set, it makes only
+// swaps that add no copy to the plan.
 func (c *cluster) evenBytes(mayCopy bool) stage {
 	var total, replicas int64
 	for _, n := range c.eligible {
@@ -28,29 +29,33 @@ func (c *cluster) evenBytes(mayCopy bool) stage {
 	if total == 0 {
 		return func() bool { return false }
 	}
+	// percent is one percent of the mean bytes per node.
 	percent := total / int64(len(c.eligible)) / 100
 	s := &swapper{cluster: c, tolerance: percent * freeTolerancePercent, meanReplica: total / replicas}
 	if mayCopy {
+		// A swap moves two replicas, so it adds at most two copies.
 		s.tolerance, s.minCost, s.maxCost = max(percent*tolerancePercent, toleranceBytes), 1, 2
 	}
 	s.restart(s.minCost)
 	return s.tryNext
 }
 
-// swapper exchanges replicas between nodes that differ by more than tolerance bytes. It
-// tries the most different nodes first, and all of them before it allows more copies.
+// swapper exchanges replicas between nodes that differ by more than tolerance bytes. It pairs each node,
+// heaviest first, with the lighter nodes, lightest first. It tries all pairs at one cost before it allows
+// the next higher cost, and starts over from minCost after every swap.
 type swapper struct {
 	*cluster
 	tolerance        int64
-	meanReplica      int64
-	minCost, maxCost int // copies that one swap may add
+	meanReplica      int64 // the mean size of a replica, in bytes
+	minCost, maxCost int   // copies that one swap may add
 
 	// The position of the search.
-	cost         int
+	cost         int     // the highest cost that is allowed in this round
 	nodes        []*node // by descending bytes
 	heavy, light int     // indexes in nodes
 }
 
+// restart sorts the nodes again, and begins a round of swaps of at most the given cost.
 func (s *swapper) restart(cost int) {
 	s.nodes = slices.Clone(s.eligible)
 	slices.SortStableFunc(s.nodes, func(a, b *node) int { return cmp.Compare(b.bytes, a.bytes) })
@@ -60,13 +65,15 @@ func (s *swapper) restart(cost int) {
 // tryNext is a stage that tries one pair of nodes.
 func (s *swapper) tryNext() (more bool) {
 	switch {
+	// The stage ends when it has used up its steps, or the last round has found no swap.
 	case s.spent >= s.limit, s.heavy == len(s.nodes) && s.cost == s.maxCost:
 		return false
-	case s.heavy == len(s.nodes):
+	case s.heavy == len(s.nodes): // no swap is possible at this cost
 		s.restart(s.cost + 1)
 	case s.nodes[s.heavy].bytes-s.nodes[s.light].bytes <= s.tolerance:
+		// The remaining partners of this heavy node are even closer to it, so go on to the next.
 		s.heavy, s.light = s.heavy+1, len(s.nodes)-1
-	case s.swap(s.nodes[s.heavy], s.nodes[s.light], s.cost):
+	case s.swap(s.nodes[s.heavy], s.nodes[s.light], s.cost): // makes the swap if it finds one
 		s.restart(s.minCost)
 	default:
 		s.light--
@@ -74,7 +81,7 @@ func (s *swapper) tryNext() (more bool) {
 	return true
 }
 
-// sortSteps is the cost of sorting or searching for one replica, in steps.
+// sortSteps is the work of sorting or searching for one replica, in the steps that cluster.spent counts.
 const sortSteps = 8
 
 // swap exchanges the pair of replicas that best evens out the bytes of two nodes, at a cost of at most
@@ -91,17 +98,23 @@ func (s *swapper) swap(heavy, light *node, maxCost int) bool {
 		slices.SortStableFunc(list, func(a, b *partition) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	}
 	gap := heavy.bytes - light.bytes
+	// The gain of a swap is half the amount by which it narrows the gap. To exclude swaps that achieve
+	// little, it must exceed a tenth of the gap or half a mean replica, whichever is less.
 	bestGain := min(gap/10, s.meanReplica/2)
 	var large, small *partition
 	for p := range s.scan(heavy) {
 		if !p.canMove(heavy, light) {
 			continue
 		}
+		// The partner may cost at most maxCost minus the cost of moving p. Add 1 for the index of that cost
+		// in byCost, and 1 for the exclusive bound.
 		for _, list := range byCost[:min(maxCost-p.cost(heavy, light)+2, len(byCost))] {
 			// The ideal partner is smaller than p by half the gap. Try the two replicas nearest to that
 			// size.
 			i, _ := slices.BinarySearchFunc(list, p.Bytes-gap/2, func(q *partition, size int64) int { return cmp.Compare(q.Bytes, size) })
 			for _, q := range list[max(i-1, 0):min(i+1, len(list))] {
+				// The swap shifts p.Bytes-q.Bytes to the light node. Beyond half the gap it overshoots, and
+				// the gain falls again.
 				if gain := min(p.Bytes-q.Bytes, gap-(p.Bytes-q.Bytes)); gain > bestGain {
 					large, small, bestGain = p, q, gain
 				}

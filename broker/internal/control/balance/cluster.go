@@ -10,7 +10,7 @@ import (
 
 // cluster is the placement while it is being planned.
 type cluster struct {
-	eligible   []*node
+	eligible   []*node // the nodes that may take replicas
 	partitions []*partition
 	spent      int   // steps so far; one step examines one replica or node
 	limit      int   // the value of spent at which the current balancing stage ends
@@ -22,7 +22,7 @@ type node struct {
 	Node
 	rack     int // the rack's number, from intern
 	replicas int
-	leaders  int
+	leaders  int // the partitions whose preferred leader it is
 	bytes    int64
 	byTopic  []int32      // replica counts, by partition.topic
 	held     []*partition // every partition that it has or had
@@ -68,7 +68,9 @@ func intern(numbers map[string]int, name string) int {
 	return numbers[name]
 }
 
-// scan visits the movable partitions of a node. It resumes where the last scan stopped.
+// scan visits the partitions that have a replica on a node and are not pinned. It resumes where the last
+// scan of that node stopped, so that callers that stop early do not see the same partitions every time.
+// Every entry that it examines counts as a step.
 func (c *cluster) scan(n *node) iter.Seq[*partition] {
 	return func(yield func(*partition) bool) {
 		for range n.held {
@@ -88,7 +90,8 @@ func (p *partition) on(n *node) bool { return slices.Contains(p.replicas, n) }
 // copies is 1 if a replica on n has to be copied there, and otherwise 0.
 func (p *partition) copies(n *node) int { return rank(!slices.Contains(p.original, n)) }
 
-// cost is how many copies a move adds to the plan: -1, 0 or 1.
+// cost is how many copies of the partition's data a move adds to the plan: -1, 0 or 1. It is 0 if the move
+// only redirects a planned copy, and -1 if it returns such a copy to an original node.
 func (p *partition) cost(from, to *node) int { return p.copies(to) - p.copies(from) }
 
 func (p *partition) add(n *node) {
@@ -106,8 +109,9 @@ func (p *partition) move(from, to *node) {
 	p.add(to)
 }
 
-// account updates a node's totals. An original replica that leaves frees no space for
-// the plan, because moves complete in any order.
+// account updates a node's totals for a replica that is added (sign 1) or removed (sign -1). Only a new
+// copy changes FreeBytes. An original replica that leaves frees no space for the plan, because moves
+// complete in any order.
 func (p *partition) account(n *node, sign int) {
 	n.replicas += sign
 	n.byTopic[p.topic] += int32(sign)
@@ -115,6 +119,7 @@ func (p *partition) account(n *node, sign int) {
 	n.FreeBytes -= int64(sign*p.copies(n)) * p.Bytes
 }
 
+// fits reports whether n has space for a replica. A node that had one before the plan needs none.
 func (p *partition) fits(n *node) bool { return p.Bytes < n.FreeBytes || p.copies(n) == 0 }
 
 // inRack counts the replicas in a node's rack.
@@ -125,18 +130,21 @@ func (p *partition) inRack(n *node) (count int) {
 	return count
 }
 
-// canMove reports whether a move fits and keeps the racks at least as evenly used.
+// canMove reports whether the node to lacks a replica and has space for one, and whether the move keeps the
+// racks at least as evenly used: it stays within a rack, or goes to one with fewer of p's replicas.
 func (p *partition) canMove(from, to *node) bool {
 	return !p.on(to) && p.fits(to) && (from.rack == to.rack || p.inRack(to) < p.inRack(from))
 }
 
-// chooseLeader fixes the order of the replicas and counts the preferred leader.
+// chooseLeader fixes the order of the replicas, and counts the first as its node's preferred leadership.
 func (p *partition) chooseLeader() {
 	p.restoreOrder()
 	p.replicas[0].leaders++
 }
 
-// restoreOrder puts each new replica in the position of one that left.
+// restoreOrder puts the remaining original replicas back in their original order, and each new replica in
+// the position of one that left. Further new replicas go last. The preferred leader therefore changes only
+// if its replica has left.
 func (p *partition) restoreOrder() {
 	if slices.Equal(p.replicas, p.original) {
 		return

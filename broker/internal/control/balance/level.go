@@ -10,14 +10,18 @@ import (
 // count is a per-node quantity to even out: the number of replicas or of preferred leaders. A unit is
 // one replica or one leadership.
 type count interface {
+	// of returns the number of units that a node has.
 	of(n *node) int
-	// find returns a partition that can carry a unit between two nodes, or nil.
+	// find returns a partition whose replica or leadership can move between two nodes, or nil.
 	find(from, to *node) *partition
+	// move moves one unit, using a partition that find returned.
 	move(p *partition, from, to *node)
 }
 
-// level returns a stage that moves units until no node can pass one to a node that has at least two
-// fewer, directly or through other nodes.
+// level returns a stage (a function that the planner calls until it returns false) that moves one unit per
+// call. It ends when no node can pass a unit to a node that has at least two fewer, directly or through
+// other nodes, or when it has used up its steps (c.limit). A move between nodes that differ by one would
+// only exchange their counts.
 func (c *cluster) level(k count) stage {
 	nodes, blocked := slices.Clone(c.eligible), map[[2]*node]bool{}
 	return func() bool {
@@ -48,10 +52,12 @@ func moveDirectly(k count, nodes []*node, blocked map[[2]*node]bool) bool {
 	return false
 }
 
-// moveAlongPath moves one unit from a full node to an emptier one through intermediate nodes, each of
-// which gains and loses one. It finds the shortest such path by breadth-first search. A node that an
-// earlier, failed search has visited is not searched again.
+// moveAlongPath moves one unit from a full node to an emptier one through intermediate nodes, each of which
+// gains and loses one, and reports whether it did. nodes are in descending order. It finds the shortest
+// such path by breadth-first search. A node that an earlier, failed search has visited is not searched
+// again.
 func moveAlongPath(k count, nodes []*node) bool {
+	// previous maps each visited node to its predecessor on the path, and a source to itself.
 	previous := map[*node]*node{}
 	for _, source := range nodes {
 		if previous[source] != nil || k.of(source)-k.of(nodes[len(nodes)-1]) < 2 {
@@ -73,8 +79,8 @@ func moveAlongPath(k count, nodes []*node) bool {
 	return false
 }
 
-// augment makes the moves of a path, last first. It reports false if one move has made a later one
-// impossible.
+// augment makes the moves of the path that ends at to, last first, by following previous back to the
+// source. It reports false if one move has made another impossible; the moves made until then remain.
 func augment(k count, previous map[*node]*node, to *node) bool {
 	for ; previous[to] != to; to = previous[to] {
 		p := k.find(previous[to], to)
@@ -99,9 +105,12 @@ type replicaCount struct {
 func (replicaCount) of(n *node) int                    { return n.replicas }
 func (replicaCount) move(p *partition, from, to *node) { p.move(from, to) }
 
-// find prefers moves that cost nothing, then those that spread a topic, then the size
-// that evens out bytes along with the counts.
+// find compares the first possible moves, up to candidates of them. It prefers the one that adds the fewest
+// copies to the plan (cost), then the one whose topic is most concentrated on from (skew), then the one
+// whose size is closest to ideal (misfit).
 func (k replicaCount) find(from, to *node) (best *partition) {
+	// If every replica that moves between the two nodes had the ideal size, their bytes would become equal
+	// along with their counts.
 	ideal := (from.bytes - to.bytes) / int64(max(from.replicas-to.replicas, 1))
 	misfit := func(p *partition) int64 { return max(p.Bytes-ideal, ideal-p.Bytes) }
 	skew := func(p *partition) int { return int(from.byTopic[p.topic] - to.byTopic[p.topic]) }
@@ -138,6 +147,7 @@ func (k leaderCount) find(from, to *node) *partition {
 	return nil
 }
 
+// move makes to the preferred leader, by exchanging the positions of the two nodes among the replicas.
 func (leaderCount) move(p *partition, from, to *node) {
 	i := slices.Index(p.replicas, to)
 	p.replicas[0], p.replicas[i] = to, from

@@ -18,8 +18,8 @@ type Planner struct {
 	opts       Options
 
 	cluster *cluster
-	stages  []func() stage // those that have not begun
-	current stage
+	stages  []func() stage // constructors of the stages that have not begun
+	current stage          // nil between stages
 }
 
 // A stage does one unit of its work, such as one move, and reports whether more remains.
@@ -34,8 +34,12 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 			p.stages = append(p.stages, begin)
 		}
 	}
-	// The stages follow the four steps in the package comment. Each balancing step first runs with
-	// false, which only adjusts moves that happen anyway, and then, if opts.Even is set, with true.
+	// The stages follow the four steps in the package comment. A stage is constructed only when it begins,
+	// because it starts from the placement that the earlier ones have left.
+	//
+	// Step 1 is the first two stages. Steps 2 to 4 each run first with the argument false, which only
+	// adjusts moves that happen anyway, and then, if opts.Even is set, with true, which also adds moves.
+	// Before step 4, chooseLeader fixes the order of each partition's replicas.
 	add(true, func() stage { return c.resizeAll(opts) })
 	add(true, func() stage { return c.each(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
 	add(true, func() stage { return c.level(replicaCount{c, false}) })

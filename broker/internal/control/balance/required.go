@@ -8,8 +8,9 @@ import (
 	"slices"
 )
 
-// resizeAll drains nodes and changes replication factors. The largest partitions
-// go first, while there is the most space.
+// resizeAll returns the stage that drains nodes and changes replication factors. The largest partitions go
+// first, while there is the most space. If a partition's change is impossible, the plan fails, or with
+// opts.BestEffort the partition keeps its original replicas.
 func (c *cluster) resizeAll(opts Options) stage {
 	var changing []*partition
 	for _, p := range c.partitions {
@@ -22,7 +23,7 @@ func (c *cluster) resizeAll(opts Options) stage {
 		if err := c.resize(p, opts); err != nil && opts.BestEffort {
 			p.revert()
 		} else {
-			c.err = err
+			c.err = err // nil after a success; an error ends the plan
 		}
 	})
 }
@@ -61,6 +62,7 @@ func (c *cluster) resize(p *partition, opts Options) error {
 		}
 	}
 	before, after := countRacks(p.original), countRacks(p.replicas)
+	// Losing a rack is an error, unless the replication factor was lowered or the options allow it.
 	if after < before && p.Factor >= len(p.original) && !opts.FewerRacks {
 		return fmt.Errorf("%w: %v would span %d racks instead of %d; add a node with free space in another rack, or allow fewer racks", ErrRacks, p, after, before)
 	}
@@ -95,6 +97,8 @@ func (p *partition) leastUseful() *node {
 // spreadOverRacks moves replicas from crowded racks to less used ones.
 func (c *cluster) spreadOverRacks(p *partition) {
 	for {
+		// Choose the replica to move: one on an eligible node (the lowest State), then one in the most
+		// crowded rack, then one on the node with the most replicas.
 		from := slices.MaxFunc(p.replicas, func(a, b *node) int {
 			return cmp.Or(cmp.Compare(b.State, a.State), p.inRack(a)-p.inRack(b), a.replicas-b.replicas)
 		})
@@ -102,6 +106,7 @@ func (c *cluster) spreadOverRacks(p *partition) {
 			return
 		}
 		to := c.destination(p)
+		// The move helps only if the destination's rack has at least two replicas fewer than the source's.
 		if to == nil || p.inRack(to)+1 >= p.inRack(from) {
 			return
 		}
@@ -109,6 +114,7 @@ func (c *cluster) spreadOverRacks(p *partition) {
 	}
 }
 
+// revert restores the replicas that the partition had before the plan.
 func (p *partition) revert() {
 	for len(p.replicas) > 0 {
 		p.remove(p.replicas[0])

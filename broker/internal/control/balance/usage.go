@@ -33,6 +33,8 @@ func byIndex(a, b logSize) int { return cmp.Compare(a.index, b.index) }
 func DiskOf(dirs ...kmsg.DescribeLogDirsResponseDir) Disk {
 	d := Disk{logs: map[string][]logSize{}}
 	for _, dir := range dirs {
+		// The sum saturates at math.MaxInt64. A negative size is unknown, and adds nothing if the directory
+		// has failed.
 		if dir.UsableBytes >= 0 {
 			d.FreeBytes += min(dir.UsableBytes, math.MaxInt64-d.FreeBytes)
 		} else if dir.ErrorCode == 0 {

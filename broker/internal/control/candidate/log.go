@@ -35,7 +35,11 @@ type Log struct {
 	Waited time.Duration
 }
 
-// behind reports whether other is the better log to elect. unclean is the partition's UncleanEpoch.
+// behind reports whether other is the better log to elect. unclean is the leader epoch of the partition's
+// latest unclean election, or 0.
+//
+// If the logs do not overlap, the one with the higher offsets is better. Otherwise the leader epochs of
+// their last records decide, then the higher end offset, and then the higher start offset.
 func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 	switch {
 	case l.End < other.Start || other.End < l.Start: // disjoint logs: all below a log start was committed
@@ -60,6 +64,8 @@ func (l Log) supersedes(later Log, unclean record.LeaderEpoch) bool {
 	return l.HighWatermark > later.LastEpochStart && l.LastEpoch >= unclean
 }
 
+// logBytes is the size of an encoded Log: the topic id; the partition, LeaderEpoch and LastEpoch; and five
+// 64-bit values, in the order in which Encode writes them.
 const logBytes = 16 + 4 + 4 + 4 + 5*8
 
 // Encode returns the value of TagLogs.

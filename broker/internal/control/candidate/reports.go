@@ -14,12 +14,12 @@ type Reports struct {
 	byNode map[metadata.NodeID]*report
 }
 
-// report is the latest from one broker.
+// report is the latest list of logs from one broker.
 type report struct {
-	epoch    metadata.BrokerEpoch
+	epoch    metadata.BrokerEpoch // of the process that sent it
 	logs     []Log
 	index    map[storage.LogID]int // into logs
-	compared bool
+	compared bool                  // Compare has evaluated this report
 }
 
 // Candidate is a replica with its log.
@@ -63,6 +63,8 @@ func (rs *Reports) Compare(m metadata.Image, node metadata.NodeID, wait time.Dur
 	r.compared = true
 	for i, own := range r.logs {
 		p, ok := m.Partition(own.ID.Topic, own.ID.Partition)
+		// Skip a partition that is deleted or has a leader. If the report repeats a log, use only its last
+		// entry.
 		if !ok || p.Leader != metadata.NoNode || r.index[own.ID] != i {
 			continue
 		}
@@ -84,6 +86,8 @@ func (rs *Reports) current(m metadata.Image, node metadata.NodeID) *report {
 	return nil
 }
 
+// candidates returns the restarted eligible leader replicas of p whose brokers are active, and have
+// reported their log in the partition's current leader epoch.
 func (rs *Reports) candidates(m metadata.Image, p *metadata.Partition) (all []Candidate) {
 	for _, node := range p.Restarted {
 		if r := rs.current(m, node); r != nil {
@@ -105,6 +109,7 @@ func rank(p *metadata.Partition, all []Candidate) Election {
 	}
 	e := Election{Partition: p}
 	for _, c := range all {
+		// A candidate is among the best if neither its log nor best's is behind the other.
 		if c.Node == best.Node || !c.behind(best.Log, p.UncleanEpoch) && !best.behind(c.Log, p.UncleanEpoch) {
 			e.Best = append(e.Best, c)
 		} else {

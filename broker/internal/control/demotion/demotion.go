@@ -13,8 +13,9 @@ import (
 // this controller has not heard from is absent.
 type Reports map[metadata.NodeID]bool
 
-// Round returns the records of one round: a change of the demoted broker, or at most
-// maxMoves leader changes.
+// Round returns the metadata records for one periodic round of demotion. The demoted broker is the one,
+// recorded in the metadata, that avoids leadership. If that should now be another broker or none, the round
+// only records that change. Otherwise it moves at most maxMoves leaderships off the demoted broker.
 func Round(m metadata.Image, reports Reports, enabled bool, maxMoves int) []metadata.Record {
 	node := metadata.NoNode
 	if enabled && m.FeatureLevel() >= metadata.LevelOperations {
@@ -47,11 +48,14 @@ func choose(m metadata.Image, reports Reports) metadata.NodeID {
 	if len(degraded) > 0 && 2*len(degraded) <= active {
 		candidate = degraded[0]
 	}
+	// registered is false if no broker is demoted, or the demoted one has been unregistered.
 	current, registered := m.Broker(m.Demoted())
 	if !registered {
 		return candidate
 	}
 	stillDegraded, heard := reports[current.Node]
+	// The demotion ends, or passes to the candidate, if the demoted broker is active and has reported that
+	// it is healthy. It also passes on if that broker is fenced or shutting down, and there is a candidate.
 	if current.Active() && heard && !stillDegraded || !current.Active() && candidate != metadata.NoNode {
 		return candidate
 	}
@@ -68,6 +72,8 @@ func moveLeaders(m metadata.Image, reports Reports, from metadata.NodeID, maxMov
 		if p.Leader != from || len(p.ISR) < m.EffectiveMinISR(p) || len(p.Adding)+len(p.Removing) > 0 {
 			continue
 		}
+		// A new leader must be another active broker that is not degraded and has disk space for the
+		// partition.
 		healthy := slices.DeleteFunc(slices.Clone(p.ISR), func(n metadata.NodeID) bool {
 			b, ok := m.Broker(n)
 			return n == from || !ok || !b.Active() || m.DirState(n, p.Topic, p.Index).Full || reports[n]

@@ -21,7 +21,8 @@ const MaxAssignments = 1000
 // Report is a broker's directories and the changes of assignment that it asks for. The controller
 // applies all of it or none.
 type Report struct {
-	// Version is that of the broker's metadata.LogDirs in its image, or 0 if there is none.
+	// Version is the version of the broker's metadata.LogDirs record in the broker's own metadata image, or
+	// 0 if there is none. With it the controller can ignore a delayed report.
 	Version     int64
 	Dirs        []metadata.LogDir // at least one
 	Assignments []Assignment
@@ -37,6 +38,8 @@ type Assignment struct {
 }
 
 const (
+	// An encoded report is a head (Version, and the number of directories), the directories (id and flags),
+	// and then assignments (topic id, partition, leader epoch, directory id) up to its end.
 	headBytes       = 8 + 1
 	dirBytes        = 16 + 1
 	assignmentBytes = 16 + 4 + 4 + 16
@@ -87,6 +90,7 @@ func Decode(b []byte) (*Report, bool) {
 			LeaderEpoch: record.LeaderEpoch(binary.BigEndian.Uint32(b[20:])), Dir: metadata.DirID(b[24:assignmentBytes]),
 		})
 	}
+	// The first directory holds the metadata log, and a node does not run without it.
 	if r.Dirs[0].Offline {
 		return nil, false
 	}
