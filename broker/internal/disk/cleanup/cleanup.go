@@ -14,7 +14,7 @@ import (
 // Log is the state of a replica that the policies depend on.
 type Log struct {
 	Config        *metadata.TopicConfig
-	Segments      iter.Seq[storage.SegmentInfo]
+	Segments      iter.Seq[storage.SegmentInfo] // oldest first; a segment's Next is its end offset
 	HighWatermark record.Offset
 	LastStable    record.Offset
 	// Clean is the offset below which the log has been compacted.
@@ -37,6 +37,8 @@ func (l Log) ExpiredBelow(now record.Timestamp) (start record.Offset) {
 	}
 	for s := range l.Segments {
 		remaining -= s.Bytes
+		// A segment expires by size if the log still has retention.bytes without it, and by time if its
+		// newest record is older than retention.ms. A negative setting means no limit.
 		bySize := c.RetentionBytes >= 0 && remaining >= c.RetentionBytes
 		byTime := c.RetentionMillis >= 0 && now > 0 && int64(now-s.Newest) > c.RetentionMillis
 		if s.Next > l.HighWatermark || !bySize && !byTime {
@@ -56,6 +58,7 @@ func (l Log) PartlyExpired(now record.Timestamp) (before record.Timestamp, retai
 		before = now - record.Timestamp(c.RetentionMillis)
 	}
 	for s := range l.Segments {
+		// size is 0 only at the first segment. s.First is the timestamp of its first batch.
 		ok = ok || size == 0 && s.First < before
 		size += s.Bytes
 	}
@@ -65,9 +68,9 @@ func (l Log) PartlyExpired(now record.Timestamp) (before record.Timestamp, retai
 // minInternalRollBytes keeps the segments of a small internal log worth their syncs.
 const minInternalRollBytes = 256 << 10
 
-// RollDue reports whether the active segment must be sealed so that compaction
-// reaches it. An internal log also rolls once the active segment outgrows the
-// compacted part, which keeps its load time proportional to the live state.
+// RollDue reports whether the active segment must be rolled so that compaction reaches it, which is when
+// its first batch is older than SegmentMillis. An internal log also rolls once the active segment outgrows
+// the compacted part, which keeps its load time proportional to the live state.
 func (l Log) RollDue(now record.Timestamp) bool {
 	cleanBytes := int64(0)
 	for s := range l.Segments {
@@ -98,11 +101,18 @@ type Work struct {
 	DirtyBytes      int64
 }
 
-// Compaction returns the compaction that is due. Tombstones may be removed below
-// purgeLimit. urgent disregards min.cleanable.dirty.ratio.
+// Compaction returns the compaction that is due. The cleanable part of the log ends at the first segment
+// that is active, extends beyond the last stable offset, or has uncompacted records younger than
+// min.compaction.lag.ms. Its uncompacted segments are dirty.
+//
+// The whole cleanable part is compacted if the dirty share exceeds min.cleanable.dirty.ratio. Any dirty
+// segment is enough if urgent is set, or if one is older than max.compaction.lag.ms. Otherwise the log is
+// compacted only to remove expired tombstones, which is allowed below purgeLimit.
 func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent bool) Work {
 	c := l.Config
 	var total, dirty uint64
+	// cleanable is the end of the cleanable part, and expired the end of its last segment with tombstones
+	// to remove.
 	var cleanable, expired record.Offset
 	for s := range l.Segments {
 		young := s.Next > l.Clean && c.MinCompactionLagMillis > 0 && int64(now-s.Newest) < c.MinCompactionLagMillis
@@ -114,17 +124,19 @@ func (l Log) Compaction(now record.Timestamp, purgeLimit record.Offset, urgent b
 			dirty += uint64(s.Bytes)
 			urgent = urgent || int64(now-s.First) > c.MaxCompactionLagMillis
 		}
+		// The delete horizon is when the segment's first tombstone expires, or 0 if none is due to.
 		if s.DeleteHorizon != 0 && s.DeleteHorizon <= now && s.Next <= purgeLimit {
 			expired = s.Next
 		}
 	}
 	if dirty > 0 {
+		// The ratio is dirty/total in millionths. The product has 128 bits, so it cannot overflow.
 		high, low := bits.Mul64(dirty, 1_000_000)
 		if ratio, _ := bits.Div64(high, low, total); urgent || int64(ratio) > c.MinDirtyMillionths {
 			return Work{Limit: cleanable, DirtyMillionths: int64(ratio), DirtyBytes: int64(dirty)}
 		}
 	}
-	// Compact only as far as the expired tombstones. A pass over the rest would give newer tombstones
-	// their delete horizons, and so each pass would schedule another.
+	// Compact only as far as the expired tombstones. Compacting the rest would give newer tombstones their
+	// delete horizons, and so each compaction would schedule another.
 	return Work{Limit: expired}
 }

@@ -18,20 +18,24 @@ const (
 	maxDefaultReserve = 256 << 20
 )
 
-// A Monitor combines periodic measurements with the writes issued since. The
-// zero Monitor never measures and allows every write.
+// A Monitor combines periodic measurements with the writes issued since. It does no I/O. When
+// NextMeasurement is due, the caller starts a measurement and calls Measuring, and later passes the result
+// to Measured. It reports each write with Issued and Completed. The zero Monitor never measures and allows
+// every write.
 type Monitor struct {
-	started, known bool
+	started, known bool  // Configure has been called; Measured has been called
 	configured     int64 // pawl.disk.reserve.bytes
 	total, free    int64 // as last measured; total is 0 if unknown
 	full           bool
 
-	// Running totals of bytes: issued to the disk, completed, completed when the
-	// outstanding measurement began, and included in free.
+	// Running totals of written bytes. issued counts the writes that were submitted, and completed those
+	// that have ended. measuring is the value of completed when the latest measurement began, and measured
+	// its value when the measurement that produced free began. So free may not reflect issued-measured
+	// bytes.
 	issued, completed, measuring, measured int64
 
-	outstanding bool
-	measureAt   clock.Instant
+	outstanding bool          // a measurement is in progress
+	measureAt   clock.Instant // when the next one is due
 }
 
 // Configure sets the reserve, or the default for -1, and makes a measurement due.
@@ -70,8 +74,9 @@ func (m *Monitor) Full() bool { return m.full }
 // Low reports whether space should be reclaimed without delay.
 func (m *Monitor) Low() bool { return m.free/2 < m.Reserve() }
 
-// Allows reports whether a write may be issued. An essential one may use half of
-// the reserve.
+// Allows reports whether a write may be issued, judging by the last measurement less the bytes issued
+// since. An essential write, such as one for cleanup, may use half of the reserve. Any other must leave the
+// whole reserve, and is rejected while the disk is full. Without a reserve, every write is allowed.
 func (m *Monitor) Allows(essential bool) bool {
 	reserve, estimate := m.Reserve(), m.free-(m.issued-m.measured)
 	return reserve == 0 || essential && estimate > reserve/2 || !m.full && estimate > reserve
@@ -80,8 +85,9 @@ func (m *Monitor) Allows(essential bool) bool {
 // Issued counts a write that was submitted.
 func (m *Monitor) Issued(bytes int64) { m.issued += bytes }
 
-// Completed counts a write that has ended, and asks for a measurement once enough has been written since
-// the last. The closer the free space is to the reserve, the fewer bytes that takes.
+// Completed counts a write that has ended. It asks for a measurement once the bytes written since the last
+// one exceed an eighth of the free space above the reserve, so measurements become more frequent as the
+// disk fills. That space counts as at least a sixteenth of the reserve, which bounds their frequency.
 func (m *Monitor) Completed(bytes int64, now clock.Instant) {
 	m.completed += bytes
 	if reserve := m.Reserve(); reserve > 0 && m.completed-m.measuring > max(m.free-reserve, reserve/16)/8 {
@@ -111,6 +117,8 @@ func (m *Monitor) Measured(total, free int64) {
 	m.outstanding, m.measured, m.total, m.free = false, m.measuring, total, free
 	threshold := m.Reserve()
 	if m.full {
+		// A full disk stays full until a further quarter of the reserve is free, so that the state does not
+		// flap. The min keeps that reachable if the reserve is most of the disk.
 		threshold += min(threshold, total-threshold) / 4
 	}
 	m.full = threshold > 0 && free <= threshold

@@ -33,8 +33,10 @@ const (
 	largeBatchBytes = 128 << 10
 )
 
-// checkpointer schedules and runs checkpoints, which shorten the journal and remove
-// the files of deleted segments. At most one runs at a time.
+// checkpointer schedules and runs the checkpoints of a directory. The journal is the write-ahead log that
+// the directory's partition logs share, and that recovery replays. A checkpoint makes the state of the logs
+// durable, which shortens the journal, and removes the files of deleted segments. It consists of two jobs,
+// BeginCheckpoint and FinishCheckpoint. At most one checkpoint runs at a time.
 type checkpointer struct {
 	dir           *Dir
 	intervalBytes int64 // Config.CheckpointBytes
@@ -61,7 +63,9 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 	c.level = level
 }
 
-// appended counts an append toward the next checkpoint.
+// appended counts an append toward the next checkpoint. A large batch that has no copy in the journal is
+// cheap to replay, so it adds only 1/maxStretch of its size to replayBytes. A large batch has no such copy
+// if its write is synced (not PageCache), or has SkipJournal set.
 func (c *checkpointer) appended(w *storage.Write) {
 	c.appends++
 	for _, b := range w.Batches {
@@ -73,8 +77,10 @@ func (c *checkpointer) appended(w *storage.Write) {
 	}
 }
 
-// intervalOver reports whether enough was appended for a checkpoint of changedLogs logs,
-// each of which costs a sync.
+// intervalOver reports whether enough was appended for a checkpoint of changedLogs logs, each of which
+// costs a sync. The appended bytes must be at least the size of the last checkpoint. In addition, either
+// replayBytes must have reached the interval, stretched for an expensive checkpoint, or the plain bytes
+// must have reached maxStretch intervals.
 func (c *checkpointer) intervalOver(changedLogs int) bool {
 	stretch := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
 	return c.bytes >= c.lastSize && (c.replayBytes/stretch >= c.intervalBytes || c.bytes/maxStretch >= c.intervalBytes)
@@ -98,11 +104,15 @@ func (c *checkpointer) due() bool {
 		return false
 	}
 	space, journal := &c.dir.Space, c.bytes+c.appends*journalPadding
+	// A checkpoint is due if it is forced, if space is low and the files of deleted segments await removal,
+	// if the interval is over, or if the journal has outgrown both its share of the disk and the last
+	// checkpoint.
 	return c.forced || space.Low() && c.freeAt != clock.Never ||
 		c.intervalOver(c.dir.Logs.Changed()) ||
 		space.Total() > 0 && journal > max(space.Total()/journalShare, c.lastSize)
 }
 
+// begin submits the first job of a checkpoint, and resets the counters that lead to the next.
 func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.running, c.forced, c.freeAt = true, false, clock.Never
 	c.bytes, c.appends, c.replayBytes = 0, 0, 0
@@ -120,8 +130,9 @@ func (c *checkpointer) segmentsDeleted(id storage.LogID, now clock.Instant) {
 	c.freeAt = min(c.freeAt, now.Add(min(delay, maxDeleteDelay)))
 }
 
-// snapshots takes the producer states for a checkpoint and remembers their logs.
-// Once the feature level allows it, it first switches the store's format.
+// snapshots returns the producer state of each log that has changed since the last checkpoint, and
+// remembers those logs in c.covers. The first time that the feature level allows it, it also submits the
+// job that switches the store to the newest checkpoint format.
 func (c *checkpointer) snapshots(level metadata.FeatureLevel, at component.Moment) []storage.Snapshot {
 	if !c.upgraded && level >= metadata.LevelCleanup {
 		c.upgraded = true
@@ -135,13 +146,15 @@ func (c *checkpointer) snapshots(level metadata.FeatureLevel, at component.Momen
 	return snaps
 }
 
-// done takes the result of either job of a checkpoint. After an error it schedules a
-// retry; the journal keeps growing meanwhile.
+// done takes the result of either job of a checkpoint, and submits the second after the first. An error
+// here is a lack of space, since Dir.Done does not pass on fatal ones. done then schedules a retry; the
+// journal keeps growing meanwhile.
 func (c *checkpointer) done(res job.Result, now clock.Instant) {
 	switch _, begun := res.Job.(job.BeginCheckpoint); {
 	case res.Err != nil:
 		assert.Reached("broker: no space for a checkpoint")
 		c.running, c.retryAt = false, now.Add(noSpaceRetry)
+		// Mark the logs as changed again, so that the retry includes their snapshots.
 		c.dir.Logs.Touch(c.covers)
 	case begun:
 		c.lastSize = res.Bytes

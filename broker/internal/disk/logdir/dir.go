@@ -50,7 +50,8 @@ type Logs interface {
 	FileDeleteDelay(storage.LogID) time.Duration
 }
 
-// Dir is one data directory. All its jobs pass through Submit, and their results through Done.
+// Dir is one data directory. Its store is the storage engine that holds the directory's logs, and runs its
+// disk jobs. All those jobs pass through Submit, and their results through Done.
 type Dir struct {
 	Config
 	Logs  Logs // set by the partition table
@@ -61,8 +62,8 @@ type Dir struct {
 	Err error
 
 	set *Set
-	// unopened has the logs on disk that no open replica uses. A nil value marks one that must
-	// not be opened.
+	// unopened has the logs on disk that no open replica uses. A nil value marks one that must not be
+	// opened; see Abandon.
 	unopened  map[storage.LogID]*storage.RecoveredLog
 	requested int // replicas that the controller is asked to assign here
 
@@ -97,7 +98,8 @@ func (d *Dir) Is(id metadata.DirID) bool {
 	return id == d.ID
 }
 
-// Fail takes the directory offline. The results of its outstanding jobs still arrive.
+// Fail takes the directory offline, and discards its free space figures, timers, pending deletions and
+// unopened logs. The results of its outstanding jobs still arrive.
 func (d *Dir) Fail(err error) {
 	d.Err, d.Space, d.set.changed = err, diskspace.Monitor{}, true
 	d.checkpoints = checkpointer{dir: d, retryAt: clock.Never, freeAt: clock.Never}
@@ -105,7 +107,8 @@ func (d *Dir) Fail(err error) {
 	clear(d.unopened)
 }
 
-// Submit queues a job for this directory.
+// Submit queues a job for this directory. It counts the bytes of appends toward the next checkpoint, and
+// tells the watchdog, which detects a stalled disk.
 func (d *Dir) Submit(j job.Job) {
 	switch j := j.(type) {
 	case job.Append:
@@ -117,7 +120,8 @@ func (d *Dir) Submit(j job.Job) {
 	d.env.Submit(job.In(d.Index, j))
 }
 
-// Done takes the result of every job of this directory.
+// Done takes the result of every job of this directory. After a fatal error, which leaves the state of the
+// store unknown, it only updates the watchdog, and the caller must take the directory offline.
 func (d *Dir) Done(res *job.Result) {
 	now := d.env.Now()
 	if d.watchdog.done(res, now); res.Fatal() || !d.Online() {
@@ -125,6 +129,7 @@ func (d *Dir) Done(res *job.Result) {
 	}
 	switch j := res.Job.(type) {
 	case job.Space:
+		// A new measurement of free space may change whether the directory is reported as full.
 		d.set.changed = true
 	case job.Append:
 		d.wrote(res.Err)
@@ -143,12 +148,14 @@ func (d *Dir) Done(res *job.Result) {
 		}
 		d.checkpoints.done(*res, now)
 	}
+	// The files of dropped segments stay on disk until a checkpoint removes them.
 	if id, ok := job.DropsSegments(res.Job); ok {
 		d.checkpoints.segmentsDeleted(id, now)
 	}
 }
 
-// wrote updates outOfSpace from the result of a write, and logs each change.
+// wrote updates outOfSpace from the result of a write, and logs each change. ErrNoSpace sets it and a
+// success clears it. Any other error leaves it unchanged.
 func (d *Dir) wrote(err error) {
 	if full := errors.Is(err, storage.ErrNoSpace); full != d.outOfSpace && (full || err == nil) {
 		if d.outOfSpace = full; full {
@@ -165,6 +172,7 @@ func (d *Dir) Recovered(rec *storage.Recovered) {
 		d.unopened[rec.Logs[i].ID] = &rec.Logs[i]
 	}
 	if rec.Groups > 0 { // the replayed commit groups may have deleted segments
+		// The zero id matches no log, so the broker's default file deletion delay applies.
 		d.checkpoints.segmentsDeleted(storage.LogID{}, d.env.Now())
 	}
 }

@@ -28,9 +28,9 @@ func (s *Set) withdraw(id storage.LogID) {
 	}
 }
 
-// RequestMove asks the controller to assign an open replica to d, which has a complete copy of its
-// log. The request is in every report until EndMove, so that it is applied no later than a failure
-// of the replica's present directory.
+// RequestMove asks the controller to assign an open replica to d, which has a complete copy of its log.
+// Reports have a limited size, so the request goes to the front of the order. It is then in every report
+// until EndMove, and is applied no later than a failure of the replica's present directory.
 func (d *Dir) RequestMove(id storage.LogID) {
 	s := d.set
 	s.request(id, d)
@@ -57,8 +57,9 @@ func (s *Set) ImageChanged() { s.changed = true }
 // Changed reports whether Report may return something new.
 func (s *Set) Changed() bool { return s.changed }
 
-// Report returns the value of dirreport.Tag, and whether the controller has yet to apply it. It
-// returns nil if the host has given the directories no ids.
+// Report returns the encoded report, which is the value of dirreport.Tag in a registration or heartbeat,
+// and whether the controller has yet to apply it. It returns nil if the host has given the directories no
+// ids. It resets Changed.
 func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
 	if s.changed = false; s.All[0].ID == (metadata.DirID{}) {
 		return nil, false
@@ -69,6 +70,9 @@ func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
 			r.Dirs = append(r.Dirs, metadata.LogDir{ID: d.ID, Offline: !d.Online(), Full: d.Space.Full() && !d.MetadataOnly})
 		}
 	}
+	// The report is pending if its directories differ from those in the metadata, or if it asks for
+	// assignments. A node with one directory needs no record in the metadata, and below LevelLogDirs the
+	// controller can record nothing.
 	recorded := image.LogDirs(s.self)
 	if recorded == nil {
 		pending = len(r.Dirs) > 1
@@ -87,11 +91,15 @@ func (s *Set) assignments(image metadata.Image) (list []dirreport.Assignment) {
 	for _, id := range s.order {
 		d := s.requests[id]
 		p, ok := image.Partition(id.Topic, id.Partition)
+		// Skip the request if the partition is gone, s.order repeats it, the replica has left this node, or
+		// the image already has the assignment. Also skip it if the replica is offline and no other replica
+		// is known to have all committed records.
 		if !ok || seen[id] || !slices.Contains(p.Replicas, s.self) || d.Is(image.AssignedDir(s.self, id.Topic, id.Partition)) ||
 			image.Offline(s.self, p) && !dirreport.MayRefill(p, s.self) {
 			continue
 		}
 		a := dirreport.Assignment{Topic: id.Topic, Index: id.Partition, LeaderEpoch: p.LeaderEpoch}
+		// The first directory is named by the zero id.
 		if seen[id] = true; d.Index != 0 {
 			a.Dir = d.ID
 		}

@@ -14,11 +14,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Set is the data directories of a node.
+// Set is the data directories of a node. The cluster metadata (the image) assigns each local replica to one
+// of them, by default the first. The node chooses the directory, but has to ask the controller to record
+// any other assignment, and the replica stays closed until the image has it.
 //
-// Invariant: a replica is open only in the directory that the image assigns it to, and only while
-// neither the node nor the image has that directory offline. So when a directory is lost, the
-// controller knows which replicas have lost their logs.
+// Invariant: a replica is open only in the directory that the image assigns it to, and only while neither
+// the node nor the image has that directory offline. So when a directory is lost, the controller knows
+// which replicas have lost their logs.
 type Set struct {
 	All []*Dir // by job.Dir
 
@@ -61,8 +63,11 @@ func (s *Set) Full() bool {
 	return true
 }
 
-// Open returns the directory in which to open a local replica, and its recovered log if it has one.
-// If it returns no directory, the replica waits: see Waiting.
+// Open returns the directory in which to open a local replica, and its recovered log if it has one. If it
+// returns no directory, the replica waits: see Waiting.
+//
+// Open also deletes the replica's other logs, such as one left by an unfinished move between directories.
+// It keeps one that is longer than the opened log, because the image may be from a backup.
 func (s *Set) Open(image metadata.Image, id storage.LogID) (*Dir, *storage.RecoveredLog) {
 	d := s.locate(image, id)
 	if d == nil {
@@ -75,7 +80,7 @@ func (s *Set) Open(image metadata.Image, id storage.LogID) (*Dir, *storage.Recov
 	}
 	for _, other := range s.All {
 		switch copied := other.unopened[id]; {
-		case copied == nil:
+		case copied == nil: // no log, or an abandoned one, which is deleted below
 		case endOf(copied) > endOf(rec):
 			other.Abandon(id)
 			other.env.Log(slog.LevelWarn, "keeping a longer log of a replica outside its assigned directory; it is not served, and a later start deletes it once the replica has caught up",
@@ -129,9 +134,10 @@ func (d *Dir) deleteUnopened(id storage.LogID) {
 	}
 }
 
-// locate returns the directory of a replica if it may be opened. Otherwise it requests the
-// assignment that would allow that, if there is one.
+// locate returns the directory of a replica if it may be opened now. Otherwise it returns nil, and asks the
+// controller for the assignment that would allow that, if there is one.
 func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
+	// A single directory that the metadata has no record of needs no assignments.
 	if len(s.All) == 1 && image.LogDirs(s.self) == nil {
 		return s.All[0]
 	}
@@ -139,24 +145,29 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	if !ok || !slices.Contains(p.Replicas, s.self) {
 		return nil // a later delta removes it
 	}
+	// assignedID is zero if the replica is in the first directory by default. assigned is nil if the node
+	// has no directory with that id.
 	assignedID, offline := image.AssignedDir(s.self, id.Topic, id.Partition), image.Offline(s.self, p)
 	assigned := s.find(func(d *Dir) bool { return d.Is(assignedID) })
-	// A log in another directory is left over from an unfinished move, unless the image is from a
-	// backup.
+	// copied is the first directory that has a log of the replica. A log outside the assigned directory is
+	// left over from an unfinished move, unless the image is from a backup.
 	copied := s.find(func(d *Dir) bool { return d.unopened[id] != nil })
 	switch requested := s.requests[id]; {
 	case requested != nil && requested != assigned: // wait for the controller to apply the request
 	case assigned == nil:
-		// The directory is gone, unless it is one whose id could not be read.
+		// The directory is gone, unless it is one whose id could not be read. Ask for another once the
+		// image has the replica offline, provided that another replica has all committed records to refill
+		// it from. Prefer a directory that already has a log.
 		if offline && dirreport.MayRefill(p, s.self) && s.find(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil {
 			assert.Reached("logdir: replica of a missing directory is refilled")
 			s.request(id, cmp.Or(copied, s.place()))
 		}
-	case offline || !assigned.Online():
+	case offline || !assigned.Online(): // the directory has failed; the replica stays closed
 		s.withdraw(id)
 	case assigned.unopened[id] != nil:
-		// Another directory may have a log that continues the assigned one. A sole replica is never
-		// truncated or copied again, so that log comes from a move that the image lacks. Ask to use it.
+		// The assigned directory has a log, which is normally the one to open. But another directory may
+		// have a log that continues it. A partition's sole replica is never truncated or copied again, so
+		// for such a replica the longer log comes from a move that the image lacks. Ask to use it.
 		later := s.find(func(d *Dir) bool { return supersedes(d.unopened[id], assigned.unopened[id]) })
 		if later == nil || len(p.Replicas) > 1 || image.FeatureLevel() < metadata.LevelLogDirs {
 			return assigned
@@ -164,13 +175,16 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 		s.withdraw(id)
 		s.request(id, later)
 	case image.FeatureLevel() < metadata.LevelLogDirs:
+		// From here on, the assigned directory has no log of the replica. At this feature level no
+		// assignment can be recorded, so the replica starts empty there, or waits if that directory takes
+		// no replicas or another has its log.
 		if !assigned.MetadataOnly && copied == nil {
 			return assigned
 		}
 	case copied != nil: // the only log is in another directory; ask to use it
 		s.withdraw(id)
 		s.request(id, copied)
-	case requested != nil || assignedID != metadata.DirID{}:
+	case requested != nil || assignedID != metadata.DirID{}: // the directory was chosen already; start empty
 		return assigned
 	default:
 		// The replica is new. It is in the first directory by default, so any other needs a request.
@@ -190,8 +204,9 @@ func (s *Set) find(match func(*Dir) bool) *Dir {
 	return nil
 }
 
-// place chooses the directory for a new replica, so that each gets replicas in proportion to its
-// free space. It returns nil until all have been measured.
+// place chooses the directory for a new replica, so that each gets replicas in proportion to its free
+// space: it picks the one that would have the most usable bytes per replica, counting the requested ones
+// and the new one. It returns nil until the free space of all has been measured.
 func (s *Set) place() (best *Dir) {
 	var bestShare int64
 	for d := range s.ForReplicas {
@@ -212,15 +227,16 @@ func (s *Set) place() (best *Dir) {
 // unknownUsableBytes stands for the free space of a file system that does not report it.
 const unknownUsableBytes = 1 << 40
 
-// DropStrays deletes the unopened logs of deleted topics and of replicas that have left the node.
-// It keeps those of topics that the image does not know: the metadata may have been lost, and
-// wasting space is better than deleting records.
+// DropStrays deletes the unopened logs of deleted topics and of replicas that have left the node. It must
+// be called after Open has been called for every local replica, so that a log of a known partition that is
+// neither open nor waiting is a stray. It keeps the logs of topics that the image does not know: the
+// metadata may have been lost, and wasting space is better than deleting records.
 func (s *Set) DropStrays(image metadata.Image) {
 	for _, d := range s.All {
 		for _, id := range sortedIDs(d.unopened) {
 			_, waits := s.waiting[id]
 			switch _, known := image.Partition(id.Topic, id.Partition); {
-			case waits || d.unopened[id] == nil:
+			case waits || d.unopened[id] == nil: // still needed, or abandoned
 			case known || image.Deleted(id.Topic):
 				assert.Reached("broker: log of a deleted topic removed at start")
 				s.Forget(id)
@@ -232,9 +248,10 @@ func (s *Set) DropStrays(image metadata.Image) {
 	}
 }
 
-// Damaged returns the unopened logs of which no directory has an intact copy. A log that is only
-// incomplete is left out, and reported once it is open. That later report never removes the partition's
-// last eligible replica, which can then repair itself from the others.
+// Damaged returns the unopened logs of which no directory has an intact copy, for the node to report to the
+// controller at startup. A log that is only incomplete (it lacks bytes that other replicas can restore) is
+// left out, and reported once it is open. That later report never removes the partition's last eligible
+// replica, which can then repair itself from the others.
 func (s *Set) Damaged() []storage.LogID {
 	damaged := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
 	ids := map[storage.LogID]bool{}
@@ -249,9 +266,12 @@ func (s *Set) Damaged() []storage.LogID {
 	return sortedIDs(ids)
 }
 
-// MarkMissingLogs handles a salvage after which whole logs may be gone. A partition without a
-// log is either empty or lost, so it goes offline if no other replica has the committed
-// records. The store keeps the storage.MissingLogs marker while there is such a partition.
+// MarkMissingLogs handles a salvage, which is the recovery of a corrupt store, after which whole logs may
+// be gone. The salvage signals that by leaving a placeholder log with the id storage.MissingLogs.
+//
+// A partition without a log is then either empty or lost. If no other replica has its committed records, it
+// gets a log that is marked as damaged, which keeps it offline. The placeholder is deleted once there is no
+// such partition.
 func (s *Set) MarkMissingLogs(image metadata.Image) {
 	for _, d := range s.All {
 		missing := d.unopened[storage.MissingLogs()]

@@ -11,11 +11,13 @@ import (
 // watchdog detects that writes to a directory's logs have stopped completing, which heartbeats
 // alone would hide.
 type watchdog struct {
-	detector    accrual.Detector
-	outstanding int           // watched jobs without a final result
-	since       clock.Instant // of the last result, or of the submission to an idle disk
+	detector    accrual.Detector // derives the stall timeout from the gaps between results
+	outstanding int              // watched jobs without a final result
+	since       clock.Instant    // of the last result, or of the submission to an idle disk
 }
 
+// watched reports whether the watchdog tracks a job. It tracks the jobs that change logs, except recovery,
+// which may take long on a healthy disk.
 func watched(j job.Job) bool {
 	_, recovery := j.(job.Recover)
 	return j.Lane() == job.Logs && !recovery
@@ -24,12 +26,15 @@ func watched(j job.Job) bool {
 func (w *watchdog) submitted(j job.Job, now clock.Instant) {
 	if watched(j) {
 		if w.outstanding++; w.outstanding == 1 {
+			// The disk was idle until now. That time is not a gap between results; it only lets the
+			// detector's memory of slow writes fade.
 			w.detector.Age(w.lap(now))
 		}
 	}
 }
 
 func (w *watchdog) done(res *job.Result, now clock.Instant) {
+	// An early result precedes the sync of an append, whose final result follows.
 	if watched(res.Job) && !res.Early {
 		w.outstanding--
 		w.detector.Observe(w.lap(now))
