@@ -24,7 +24,7 @@ const (
 
 // Input is the input of one evaluation.
 type Input struct {
-	Wall      int64
+	Wall      int64 // milliseconds since 1970
 	ElapsedMs int64 // monotonic, since the last evaluation
 	Rules     []health.Rule
 	Silences  []health.Silence // that have not expired
@@ -38,15 +38,17 @@ type Input struct {
 
 // Manager holds a node's alerts and its copy of the notification log.
 type Manager struct {
-	alerts      map[string]*tracked
-	log         notificationLog
-	transitions []health.Alert
+	alerts      map[string]*tracked // by health.Alert.Key
+	log         notificationLog     // the latest notification of each alert
+	transitions []health.Alert      // the alerts that have fired or resolved since Evaluate last returned
 }
 
+// tracked is an alert with the state that decides when it fires or resolves.
 type tracked struct {
 	health.Alert
 	active bool // the condition held at the last evaluation
-	// heldMs is the uninhibited time since active or State last changed.
+	// heldMs is the time since active last changed, not counting the time for which the alert was
+	// inhibited. For a resolved alert it is the time since it resolved.
 	heldMs int64
 }
 
@@ -82,7 +84,8 @@ func (m *Manager) Evaluate(in Input) []health.Alert {
 	return transitions
 }
 
-// track starts or updates the alerts whose conditions hold, and returns their keys.
+// track starts or updates the alerts whose conditions hold, and returns their keys. It ignores disabled
+// rules, and starts no alert for a rule that already has maxPerRule pending or firing ones.
 func (m *Manager) track(in Input, rules map[health.Kind]health.Rule) map[string]bool {
 	open, active := map[health.Kind]int{}, map[string]bool{}
 	for _, key := range m.keys() {
@@ -110,7 +113,11 @@ func (m *Manager) track(in Input, rules map[health.Kind]health.Rule) map[string]
 }
 
 // advance moves an alert between pending, firing and resolved, and reports whether it is still to be
-// listed.
+// listed. active says whether its condition holds now.
+//
+// A pending alert fires once its condition has held for rule.ForMs, and is dropped if the condition ends
+// before that. A firing alert resolves once the condition has been gone for rule.KeepMs, or at once if its
+// rule is disabled. A resolved alert is listed for listResolvedMs, or less if there are too many alerts.
 func (m *Manager) advance(t *tracked, active bool, rule health.Rule, in Input) bool {
 	if t.State == health.Resolved {
 		t.heldMs += in.ElapsedMs
@@ -131,7 +138,7 @@ func (m *Manager) advance(t *tracked, active bool, rule health.Rule, in Input) b
 		return false
 	case !rule.Enabled:
 		m.resolve(t, in.Wall)
-	case t.InhibitedBy != "":
+	case t.InhibitedBy != "": // an inhibited alert keeps its state
 	case t.State == health.Pending && t.heldMs >= rule.ForMs:
 		t.State = health.Firing
 		m.transitions = append(m.transitions, t.Alert)
@@ -152,7 +159,9 @@ func resolved(a health.Alert, wall int64) health.Alert {
 	return a
 }
 
-// notify appends an entry wherever the log differs from the alerts.
+// notify appends to the notification log wherever it differs from the alerts. It logs a resolution for each
+// entry that says firing although its alert is resolved or gone. It logs a firing alert that the log does
+// not have as firing, provided that its condition holds and it is neither silenced nor inhibited.
 func (m *Manager) notify(wall int64) {
 	for _, key := range m.log.keys() {
 		e, t := m.log.entries[key], m.alerts[key]
@@ -168,9 +177,12 @@ func (m *Manager) notify(wall int64) {
 	}
 }
 
-// Merge adds another node's log. The local alerts follow its newer entries.
+// Merge adds another node's notification log to this one. An entry that is newer than the local one also
+// changes the local alert: it makes the alert fire, or resolves it if it is firing.
 func (m *Manager) Merge(entries []Entry) {
 	for _, e := range entries[:min(len(entries), maxEntries)] {
+		// Skip an entry with an invalid state. log.merge stores any other if it is newer, and reports
+		// whether it did.
 		if e.State != health.Firing && e.State != health.Resolved || !m.log.merge(e) {
 			continue
 		}
@@ -219,7 +231,8 @@ func (m *Manager) Outbox(wall int64) (undelivered, announced []health.Notificati
 		n, firing := e.notification(), e.State == health.Firing
 		silenced := firing && t != nil && t.SilencedBy != ""
 		if firing && t != nil {
-			// The severity stays, because it is part of the alert's identity in Alertmanager.
+			// Describe the problem as it is now, not as it was when the alert fired. The severity stays,
+			// because it is part of the alert's identity in Alertmanager.
 			n.Problem, n.Count = t.Problem, t.Count
 			n.Severity = e.Severity
 		}
