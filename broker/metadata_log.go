@@ -30,7 +30,8 @@ func (cc controllerComponent) response(r PeerReply) {
 }
 
 // flush saves and sends what the metadata log has produced, applies the committed deltas, and passes the
-// resulting image and Raft leader to the other components.
+// resulting image and Raft leader to the other components. It reports whether there was any output, or the
+// node is stopping because of it.
 func (cc controllerComponent) flush() bool {
 	n := cc.node
 	c, now := &n.cluster, n.env.Clock.Now()
@@ -40,6 +41,7 @@ func (cc controllerComponent) flush() bool {
 		n.meters.quorum.Saving(now)
 		n.env.Disk.Submit(job.SaveQuorum{Records: out.Save.Records, Replace: out.Save.Replace})
 	}
+	// A node that asks to join the quorum may not be registered, so its request supplies its address.
 	for _, j := range out.Joining {
 		n.learnPeerAddress(metadata.NodeID(j.Node), j.Address)
 	}
@@ -72,14 +74,17 @@ func (cc controllerComponent) flush() bool {
 		return true
 	}
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
+	// Update this broker's membership, which manages its registration and lease. It needs the wall clock,
+	// whether this node is the only voter (Lone), and the image.
 	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
-	// Lone means that this node is the only voter.
 	c.member.Lone(c.office.Lone(), now, &c.memberOut)
 	c.member.Image(log.Image(), log.Applied(), now, &c.memberOut)
+	// The response to a forwarded request waits until the local image includes the request's changes.
 	c.forward.Applied(log.Applied(), &c.forwardOut)
 	if out.Leader != nil {
 		c.member.Leader(*out.Leader, now, &c.memberOut)
 		c.forward.Leader(*out.Leader, &c.forwardOut)
+		// Abandon the AlterPartition requests that were sent to the former controller.
 		c.pendingISRChanges.Moved(n.table, n.moment(), &n.out)
 		n.updatePeers()
 	}
@@ -103,7 +108,8 @@ func (n *Node) sendQuorum(messages []quorum.Message) {
 	}
 }
 
-// quorumSaved handles the result of a job.SaveQuorum.
+// quorumSaved handles the result of a job.SaveQuorum. err is nil or a lack of space, after which the quorum
+// retries the save. Any other error is fatal, and does not reach this method.
 func (n *Node) quorumSaved(err error) {
 	c, now := &n.cluster, n.env.Clock.Now()
 	if errors.Is(err, storage.ErrNoSpace) {

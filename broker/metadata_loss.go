@@ -38,11 +38,14 @@ func adviseMetadataLoss(err error) error {
 // stops the node, if the node is the only voter (Lone) and so cannot copy the log from another.
 func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
 	c := &n.cluster
+	// There are partition logs, but the metadata log has no topic, and no deletion that would explain them.
 	if len(topics) > 0 && c.office.Lone() && !c.office.Log().KnowsTopics(topics) {
 		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the node has %d partition logs; "+
 			"first check that log.dirs and metadata.log.dir name all of the node's directories, and that their disks are mounted; if the log is lost, %s",
 			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
+	// Recovery has moved a corrupt metadata log aside (QuorumDamage), or has found none in a directory that
+	// was in use. rec.Missing means that the whole directory was empty, as at the first start.
 	if d := rec.QuorumDamage; d != nil {
 		n.log(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),

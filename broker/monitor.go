@@ -58,6 +58,7 @@ func (n *Node) Predictor() *predict.Predictor {
 	return n.monitor.Predictor()
 }
 
+// monitorInput describes the node to the monitor. Loss is set if voters have lost their data directories.
 func (n *Node) monitorInput() monitor.Input {
 	now := n.env.Clock.Now()
 	return monitor.Input{Now: now, Sample: n.Sample, Quorum: n.Quorum().Status(now), QuorumID: n.Quorum().ID(), Loss: n.cluster.office.Outsiders().Loss(now)}
@@ -70,6 +71,7 @@ func (n *Node) nextMonitorTick() clock.Instant {
 	return n.monitor.NextTick()
 }
 
+// wakeMonitor runs the monitor's periodic evaluation if it is due, and sends the resulting health reports.
 func (n *Node) wakeMonitor() {
 	if n.env.Clock.Now() < n.nextMonitorTick() {
 		return
@@ -121,7 +123,9 @@ func (n *Node) servedBeforeJoin(r *Request) bool {
 	return health.IsRequest(r.Body) && n.cannotJoin()
 }
 
-// cannotJoin reports whether a starting node with a monitor has given up on finding a controller soon.
+// cannotJoin reports whether a starting node with a monitor has given up on finding a controller soon: it
+// knows none, and either joinReportDelay has passed since its start, or voters have lost their data
+// directories (Loss).
 func (n *Node) cannotJoin() bool {
 	now := n.env.Clock.Now()
 	return n.monitor != nil && n.Leader() == metadata.NoNode && (now.Sub(n.meters.started) >= joinReportDelay || n.cluster.office.Outsiders().Loss(now) != nil)

@@ -62,12 +62,12 @@ type Node struct {
 	// deferred holds the client requests that wait for the serving phase, in arrival order.
 	deferred []Request
 
-	components   []component
-	cluster      cluster
+	components   []component // the state machines other than the table; see component.go
+	cluster      cluster     // the state of those components
 	producerIDs  producerIDAllocator
 	topicCreator topicCreator
-	dirs         *logdir.Set
-	meters       *meters
+	dirs         *logdir.Set      // the data directories
+	meters       *meters          // the node's metrics
 	monitor      *monitor.Monitor // nil while the node recovers, or if it is off
 
 	authorization authorization
@@ -169,6 +169,8 @@ func (n *Node) moment() partition.Moment {
 // one can make another produce more, so it repeats until none is left. It then advances a
 // shutdown, or begins a checkpoint that is due.
 func (n *Node) flush() {
+	// Each call does the work and reports whether it found any. The partitions are flushed once the
+	// components are idle. In the closing phase only the partitions are flushed.
 	for n.phase != stopped && (n.phase != closing && n.flushComponents() || n.flushPartitions()) {
 	}
 	switch {
@@ -188,12 +190,15 @@ func (n *Node) flushPartitions() bool {
 	for _, l := range out.Lines {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
 	}
+	// Let the host free the memory of Produce requests whose batches are stored, although their responses
+	// still wait. localConn marks a request that the node sent to itself.
 	for _, c := range out.Released {
 		if r, ok := n.env.Network.(Releaser); ok && c.Conn != localConn {
 			r.Release(c)
 		}
 	}
 	out.Released = out.Released[:0]
+	// Empty the queues before sending the replies, since a reply to a local request can add new output.
 	replies := out.Replies
 	clear(out.Jobs)
 	clear(out.Lines)
@@ -211,6 +216,7 @@ func (n *Node) flushPartitions() bool {
 	}
 	clear(replies)
 	n.spareReplies = replies[:0]
+	// The rest of out is for the coordinators (results of their reads and appends) and for replication.
 	busy = n.cluster.coordinators.takeResults(out) || busy
 	return n.phase != closing && n.flushReplication() || busy
 }
@@ -263,8 +269,8 @@ func (n *Node) Ready() (missing string, ok bool) { return n.phase.String(), n.ph
 // fenced it and elected other leaders, so it may serve consumers.
 func (n *Node) Leased() bool { return n.cluster.member.Leased(n.env.Clock.Now()) }
 
-// Connected reports whether the active controller has recently confirmed the node's
-// metadata. Over a slow link it does so too late for a lease.
+// Connected reports whether the active controller has recently confirmed the node's metadata. This is weaker
+// than Leased: over a slow link, a lease can expire before the response that grants it arrives.
 func (n *Node) Connected() bool { return n.table.MetadataRecent(n.env.Clock.Now()) }
 
 // Leader returns the active controller that the node knows of, or metadata.NoNode.

@@ -56,17 +56,17 @@ type Kept struct {
 
 // Log is one node's copy of the metadata log.
 //
-// Invariants: scratch is image with every pending proposal applied; pending is
-// empty unless this node leads.
+// Invariants: image is the committed metadata; scratch is image with every pending proposal
+// applied; pending is empty unless this node leads.
 type Log struct {
 	quorum   *quorum.Quorum
-	out      quorum.Out
+	out      quorum.Out // the quorum's output, which drain empties after every call
 	self     metadata.NodeID
 	image    metadata.Image
 	scratch  metadata.Image
-	pending  []proposal // oldest first
-	reads    map[quorum.Ticket]Promise
-	lastRead quorum.Ticket
+	pending  []proposal                // oldest first
+	reads    map[quorum.Ticket]Promise // linearizable reads that await confirmation
+	lastRead quorum.Ticket             // the ticket of the latest read
 
 	snapshotEvery uint64
 	snapshotIndex quorum.Index // of the latest requested snapshot
@@ -74,7 +74,8 @@ type Log struct {
 	logBytes      int64 // applied since the last snapshot
 }
 
-// proposal is an uncommitted entry and the promises that complete with it.
+// proposal is an uncommitted entry and the promises that complete with it. ticket is the id under which the
+// quorum reports the entry's outcome.
 type proposal struct {
 	ticket   quorum.Ticket
 	promises []Promise
@@ -100,8 +101,8 @@ func (l *Log) Image() metadata.Image { return l.image }
 // controller decides on it.
 func (l *Log) Scratch() metadata.Image { return l.scratch }
 
-// KnowsTopics reports whether the log has any topic, or records the deletion of one of ids. It also
-// looks at entries that are not known to be committed.
+// KnowsTopics reports whether the log has any topic, or records the deletion of one of ids. It also looks at
+// entries that are not known to be committed: it applies them to a copy of the image until a topic appears.
 func (l *Log) KnowsTopics(ids []metadata.TopicID) bool {
 	image := l.image
 	for _, data := range l.quorum.Unapplied() {
@@ -210,6 +211,7 @@ func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 		assert.That(err == nil, "metalog: the controller's records cannot be applied")
 		ticket, err := l.quorum.Propose(metadata.Encode(records), &l.out)
 		if err != nil {
+			// The batches that were proposed before this one may still commit.
 			out.Broken = append(out.Broken, p)
 			l.drain(out)
 			return
@@ -218,6 +220,8 @@ func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 		l.pending = append(l.pending, proposal{ticket: ticket})
 		proposed = true
 	}
+	// Entries commit in order, so p waits for the newest pending one, which may be from an earlier call. If
+	// there is none, p completes at once.
 	switch last := len(l.pending) - 1; {
 	case last >= 0:
 		l.pending[last].promises = append(l.pending[last].promises, p)
@@ -240,7 +244,9 @@ func (l *Log) Read(p Promise, out *Out) {
 	l.drain(out)
 }
 
-// drain acts on the quorum's output.
+// drain acts on the quorum's output: it passes on saves and messages, applies what has committed, completes
+// or fails the promises, and takes a snapshot if one is due. It must follow every call that passes l.out to
+// the quorum.
 func (l *Log) drain(out *Out) {
 	q := l.out
 	l.out = quorum.Out{}
@@ -251,19 +257,21 @@ func (l *Log) drain(out *Out) {
 	out.Messages = append(out.Messages, q.Messages...)
 	out.Joining = append(out.Joining, q.Joining...)
 	out.Warnings = append(out.Warnings, q.Warnings...)
+	// A snapshot, from disk or from the leader, replaces the image.
 	if q.Restore != nil {
 		l.apply(metadata.Restore, q.Restore.Index, q.Restore.Data, out)
 		l.logBytes = 0
 	}
 	for _, e := range q.Committed {
 		l.logBytes += int64(len(e.Data))
-		if len(e.Data) > 0 {
+		if len(e.Data) > 0 { // the quorum's internal entries have no data
 			l.apply(metadata.Apply, e.Index, e.Data, out)
 		}
-		if e.Ticket != 0 {
+		if e.Ticket != 0 { // this process proposed the entry
 			l.complete(e, out)
 		}
 	}
+	// The quorum may use a newer message format once the feature level shows that every node can read it.
 	if l.image.FeatureLevel() >= metadata.LevelCleanup {
 		l.quorum.EnableSnapshotChunks()
 	}
@@ -337,7 +345,9 @@ func (l *Log) takeRead(t quorum.Ticket) Promise {
 	return p
 }
 
-// maybeSnapshot replaces the log with a snapshot of the image if the log has reached a limit.
+// maybeSnapshot replaces the log with a snapshot of the image once maxLogBytes or snapshotEvery entries have
+// been applied since the latest snapshot. That is either the durable one (Compacted), or one that was
+// requested and is still being saved (snapshotIndex).
 func (l *Log) maybeSnapshot() {
 	applied := l.quorum.Applied()
 	tooLarge := l.maxLogBytes > 0 && l.logBytes >= l.maxLogBytes

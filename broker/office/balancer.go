@@ -29,8 +29,12 @@ const (
 	planPause = time.Millisecond
 )
 
-// balancer decides when the active controller plans and executes replica moves. The
-// plan is in the metadata log; a failover loses only the timers here.
+// balancer decides when the active controller plans and executes replica moves. The plan is the set of moves
+// that are still to be made. It is in the metadata log; a failover loses only the timers here.
+//
+// Planning is triggered by an operator's request or by a timer (automatic planning). It begins with a survey
+// of the brokers' disk usage, followed by a planRound. Execution is independent of that: advance starts the
+// planned moves as reassignments, at a limited pace.
 type balancer struct {
 	office   *Office
 	survey   survey           // collects the brokers' disk usage, which planning needs
@@ -38,24 +42,24 @@ type balancer struct {
 	auto     bool             // automatic planning waits for the survey
 	round    *planRound       // nil unless planning is under way
 
-	advanced   uint64 // hash of the image at the last call of advance
-	advancedAt clock.Instant
+	advanced   uint64        // hash of the image at the last call of advance
+	advancedAt clock.Instant // the time of that call
 	// pausedUntil is the earliest start of the next move that changes a leader epoch. advance resets it
 	// to 0 once it has passed.
 	pausedUntil clock.Instant
-	autoEvery   time.Duration // 0 if there is nothing to plan automatically
-	autoAt      clock.Instant // when automatic planning last began
-	fencedSince map[metadata.NodeID]clock.Instant
+	autoEvery   time.Duration                     // 0 if there is nothing to plan automatically
+	autoAt      clock.Instant                     // when automatic planning last began
+	fencedSince map[metadata.NodeID]clock.Instant // when each fenced broker was first seen to be fenced
 }
 
 // planRound is the planning for all requests that waited for one survey. It runs in slices of bounded
 // work, so that it does not block the event loop.
 type planRound struct {
-	usage    balance.Usage
+	usage    balance.Usage       // the result of the survey
 	requests []balanceRequest    // not decided yet, oldest first
 	auto     bool                // automatic planning follows them
-	task     controller.PlanTask // of the next decision
-	resumeAt clock.Instant
+	task     controller.PlanTask // the planning in progress, for requests[0] or else the automatic one
+	resumeAt clock.Instant       // when the next slice runs
 }
 
 type balanceRequest struct {
@@ -101,6 +105,8 @@ func (b *balancer) nextWake() clock.Instant {
 	return min(b.nextPlan(), b.nextAdvance(), b.nextAuto())
 }
 
+// nextPlan returns when the next slice of planning is due: in the current round, or in the one that begins
+// when the survey ends.
 func (b *balancer) nextPlan() clock.Instant {
 	if b.round != nil {
 		return b.round.resumeAt
@@ -108,6 +114,8 @@ func (b *balancer) nextPlan() clock.Instant {
 	return b.survey.doneAt()
 }
 
+// nextAdvance returns when advance is due. While the image is unchanged, only the end of a pause can let
+// another move start. Scratch is the image including uncommitted proposals.
 func (b *balancer) nextAdvance() clock.Instant {
 	if b.office.log.Scratch().Hash() == b.advanced {
 		return cmp.Or(b.pausedUntil, clock.Never)
@@ -148,10 +156,14 @@ func (b *balancer) advance(now clock.Instant, out *Out) {
 	if cfg := b.config(); cfg.Bool("pawl.rebalance.continuous") {
 		b.autoEvery = time.Duration(cfg.Int("pawl.rebalance.interval.ms")) * time.Millisecond
 	}
+	// An internal topic has fewer replicas than it should. Automatic planning adds them, so it runs at least
+	// every growEvery, even without continuous rebalancing.
 	if o.controller.InternalTopicsCanGrow(m) {
 		b.autoEvery = min(cmp.Or(b.autoEvery, growEvery), growEvery)
 	}
 	b.trackFenced(m, now)
+	// allowed limits the moves that change a leader epoch: none during a pause, and otherwise as many as fit
+	// into advanceEvery. Each one that starts adds one pace to the next pause.
 	pace, allowed := b.pace(m), 0
 	if now >= b.pausedUntil {
 		b.pausedUntil, allowed = 0, max(1, int(advanceEvery/pace))
@@ -168,10 +180,12 @@ func (b *balancer) advance(now clock.Instant, out *Out) {
 // pace returns the time between the starts of two moves. A new leader epoch stalls its
 // partition briefly, so the pace bounds the share of requests that a plan delays.
 func (b *balancer) pace(m metadata.Image) time.Duration {
+	// Moving n percent of the partitions per second means n times the partition count in 100 seconds.
 	per100Seconds := b.config().Int("pawl.rebalance.percent.per.second") * int64(max(m.PartitionCount(), 1))
 	return min(100*time.Second/time.Duration(per100Seconds), slowestPace)
 }
 
+// trackFenced updates fencedSince from the brokers of m.
 func (b *balancer) trackFenced(m metadata.Image, now clock.Instant) {
 	since := map[metadata.NodeID]clock.Instant{}
 	for broker := range m.Brokers() {
@@ -186,9 +200,12 @@ func (b *balancer) trackFenced(m metadata.Image, now clock.Instant) {
 func (b *balancer) plan(now clock.Instant, out *Out) {
 	o, r := b.office, b.round
 	r.resumeAt = now.Add(planPause)
+	// Continue runs one slice of a task that has begun, and reports whether no work is left in it.
 	if b.active() && !r.task.Continue() {
 		return
 	}
+	// Decide the requests in order, each with a new task. If TryBalance is not done, it has begun planning in
+	// r.task, and the request stays first in the queue until a later call.
 	for ; len(r.requests) > 0; r.requests, r.task = r.requests[1:], b.newTask() {
 		req := r.requests[0]
 		if !b.active() {
@@ -201,6 +218,7 @@ func (b *balancer) plan(now clock.Instant, out *Out) {
 		}
 		o.commit(req.pendingResponse, res, now, out)
 	}
+	// The round ends unless automatic planning follows and needs more slices.
 	if !r.auto || !b.active() || b.planAutomatically(now, out) {
 		b.round = nil
 	}
@@ -223,13 +241,14 @@ func (b *balancer) newTask() controller.PlanTask {
 	return controller.PlanTask{SliceSteps: cmp.Or(b.office.cfg.PlanSliceSteps, defaultPlanSliceSteps)}
 }
 
-// deadNodes returns the brokers that have been fenced for too long.
+// deadNodes updates fencedSince, and returns the brokers that have been fenced for too long.
 func (b *balancer) deadNodes(now clock.Instant) []metadata.NodeID {
 	b.trackFenced(b.office.log.Scratch(), now)
 	timeout := time.Duration(b.config().Int("pawl.rebalance.dead.node.timeout.ms")) * time.Millisecond
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.fencedSince)), func(n metadata.NodeID) bool { return now.Sub(b.fencedSince[n]) < timeout })
 }
 
+// config returns this node's static configuration with the cluster-wide dynamic settings applied.
 func (b *balancer) config() metadata.BrokerConfig {
 	return b.office.cfg.Controller.Broker.On(b.office.log.Scratch(), metadata.EveryBroker)
 }

@@ -26,6 +26,7 @@ func (o *Office) compareLogs(req *kmsg.BrokerHeartbeatRequest, now clock.Instant
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
 	image := o.log.Scratch() // includes uncommitted proposals
+	// An election needs the logs of two replicas, or of one that has waited for recoveryWait.
 	elections := o.candidates.Compare(image, node, o.recoveryWait)
 	if len(elections) == 0 {
 		return
@@ -43,6 +44,7 @@ func logElection(m metadata.Image, e candidate.Election, out *Out) {
 		attrs = append([]slog.Attr{slog.String("topic", t.Name), slog.Int("partition", int(e.Partition.Index))}, attrs...)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
+	// Best has the replicas with the most advanced log, and Behind the others that reported.
 	best := e.Best[0]
 	if len(e.Best)+len(e.Behind) == 1 {
 		assert.Reached("office: a restarted replica is elected without a comparison")

@@ -12,14 +12,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// demoter moves leadership off a broker that predicts its own failure. It runs the rounds of package
-// demotion on the active controller. A heartbeat schedules the next round a full interval ahead, so
-// failovers cannot raise the rate.
+// demoter moves leadership off a broker that predicts its own failure, which the broker reports in its
+// heartbeats as being degraded. At most one broker is demoted at a time, and the metadata records which.
+//
+// The active controller works in rounds. A round either changes the demoted broker, or moves a limited number
+// of leaderships away from it; see package demotion. A heartbeat schedules the next round a full interval
+// ahead, so failovers cannot raise the rate.
 type demoter struct {
 	office   *Office
 	reports  demotion.Reports
 	roundAt  clock.Instant // 0 if none is scheduled
-	resigned bool          // in this term
+	resigned bool          // this node has tried to hand over the controller role in this term
 }
 
 // reset forgets the reports when the active controller changes.
@@ -33,16 +36,19 @@ func (d *demoter) observe(req kmsg.Request, now clock.Instant) {
 	}
 	m := d.office.log.Scratch()
 	b, ok := m.Broker(metadata.NodeID(heartbeat.BrokerID))
-	if !ok || int64(b.Epoch) != heartbeat.BrokerEpoch {
+	if !ok || int64(b.Epoch) != heartbeat.BrokerEpoch { // not from the registered process
 		return
 	}
 	degraded, _ := wire.GetTag(&heartbeat.UnknownTags, wire.TagDegraded)
 	d.reports[b.Node] = degraded != 0
+	// A round is needed to demote this broker, or to continue or end a demotion. The latter applies even if
+	// demotion has been disabled since.
 	if d.roundAt == 0 && (degraded != 0 && d.enabled() || m.Demoted() != metadata.NoNode) {
 		d.roundAt = now.Add(time.Duration(d.config().Int("pawl.demotion.interval.ms")) * time.Millisecond)
 	}
 }
 
+// config returns this node's static configuration with the cluster-wide dynamic settings applied.
 func (d *demoter) config() metadata.BrokerConfig {
 	return d.office.cfg.Controller.Broker.On(d.office.log.Scratch(), metadata.EveryBroker)
 }
@@ -56,6 +62,8 @@ func (d *demoter) nextWake() clock.Instant {
 	return d.roundAt
 }
 
+// wake runs a round if one is due. Scratch, the image including uncommitted proposals, shows its effect at
+// once.
 func (d *demoter) wake(now clock.Instant, out *Out) {
 	if now < d.nextWake() {
 		return

@@ -17,7 +17,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// upgradeWait is how long an UpdateFeatures request waits for heartbeats.
+// upgradeWait is how long an UpdateFeatures request waits for heartbeats, in which the nodes report the
+// highest level that they support.
 const upgradeWait = reportTTL
 
 // rejectionLogEvery limits the warnings about nodes that are too old to register.
@@ -79,6 +80,7 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 		}
 		m := o.log.Scratch()
 		nodes := o.support(m, u.received)
+		// Keep waiting while some node has not reported since the request arrived.
 		if now < u.decideAt && slices.ContainsFunc(nodes, func(s controller.NodeSupport) bool { return s.MaxLevel == 0 }) {
 			o.upgrades = append(o.upgrades, u)
 			continue
@@ -94,6 +96,8 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 // shares a batch with the registration, so that no crash separates the two.
 func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Instant) [][]metadata.Record {
 	m := o.log.Scratch()
+	// Do nothing if the level is already set, if no records can be proposed, or if the decision has several
+	// batches, which must not be merged.
 	if m.FeatureLevel() != metadata.LevelBase || !o.log.Quorum().Deciding() || len(batches) > 1 {
 		return batches
 	}
@@ -101,6 +105,8 @@ func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Insta
 	if !isNewCluster(m, records) {
 		return batches
 	}
+	// Take the highest level that all nodes support. A node without a recent report counts as 0, which leaves
+	// the decision to a later heartbeat.
 	level := cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel)
 	for _, s := range o.support(m, now.Add(-reportTTL)) {
 		level = min(level, s.MaxLevel)

@@ -29,7 +29,7 @@ const (
 type leaderless struct {
 	active   bool          // such a period has begun
 	since    clock.Instant // its first Wake
-	checkAt  clock.Instant
+	checkAt  clock.Instant // when the cause is next determined
 	cause    string        // the missing voters and the recovery state at the last warning
 	loggedAt clock.Instant // of the last warning, or 0
 }
@@ -48,6 +48,8 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 		return
 	}
 	l.checkAt = now.Add(leaderlessEvery)
+	// Determine the cause: the silent voters and, if this node stays out of the quorum to protect committed
+	// metadata, the message that says so. That message then replaces the general warning.
 	var nodes []string
 	for _, a := range o.log.Quorum().Missing(now) {
 		nodes = append(nodes, o.describeNode(metadata.NodeID(a.Node)))
@@ -68,7 +70,7 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 	}
 	text := "no active controller: metadata cannot change until a majority of the voters are connected"
 	switch {
-	case len(o.log.Quorum().Members()) > 0:
+	case len(o.log.Quorum().Members()) > 0: // a quorum exists, so the text above applies
 	case o.isConfiguredVoter():
 		text = "no quorum yet: waiting for all controllers to connect and bootstrap it, or to join an existing one"
 	default:

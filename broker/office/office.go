@@ -95,13 +95,15 @@ type Office struct {
 	cfg        Config
 	rand       *rand.Rand
 	log        *metalog.Log
-	logOut     metalog.Out
+	logOut     metalog.Out // the log's output, which drain empties
 	controller *controller.Controller
-	sessions   *controller.Sessions
+	sessions   *controller.Sessions // the brokers' heartbeats and leases, and the controller's timers
 
 	down     map[metadata.NodeID]clock.Instant // when each node's process was reported dead; replayed on becoming active
 	toRemove []metadata.NodeID                 // unregistered nodes that may still be quorum members; nil on followers
 
+	// pending holds the responses that wait for the log. A Promise is the id of a proposal or a read, which
+	// the log returns in Kept if it succeeds and in Broken if it fails.
 	pending     map[metalog.Promise]pendingResponse
 	lastPromise metalog.Promise
 	expireAt    clock.Instant // at or before the earliest deadline in pending
@@ -114,15 +116,15 @@ type Office struct {
 	leaderless leaderless
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
 	outsiders *quorum.Outsiders
-	lossLog   lossLog
+	lossLog   lossLog      // the last warning about such voters
 	change    *voterChange // the voter change in progress, or nil
 
-	candidates   candidate.Reports
-	recoveryWait time.Duration // pawl.recovery.wait.ms
+	candidates   candidate.Reports // the log positions of restarted replicas, for elections
+	recoveryWait time.Duration     // pawl.recovery.wait.ms
 
-	reports          reports
-	upgrades         []pendingUpgrade
-	nextRejectionLog clock.Instant
+	reports          reports          // the brokers' supported feature levels and wall clocks
+	upgrades         []pendingUpgrade // UpdateFeatures requests that wait for those reports
+	nextRejectionLog clock.Instant    // the earliest time to warn again about a node that is too old
 }
 
 // formerLeader is the last other node that this one knew as the active controller.
@@ -174,7 +176,8 @@ func (o *Office) NextWake() clock.Instant {
 // Wake runs the timers that are due. On the active controller that includes fencing silent
 // brokers and electing preferred leaders.
 func (o *Office) Wake(now clock.Instant, out *Out) {
-	// After a pause of this process, heartbeats may be waiting unread, so extend the sessions.
+	// A gap of more than controller.Hearing between wakes means that this process was paused. Heartbeats may
+	// then be waiting unread, so extend the sessions.
 	if now.Sub(o.lastWake) > controller.Hearing {
 		o.sessions.Overslept(now)
 	}
@@ -184,6 +187,8 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.watchOutsiders(now, out)
 	o.logLeaderless(now, out)
 	if o.log.Quorum().Deciding() && now >= o.sessions.NextWake() {
+		// Due runs the controller's timers on Scratch, the image including uncommitted proposals. The empty
+		// pendingResponse means that no request waits for the result.
 		for _, records := range o.controller.Due(o.log.Scratch(), o.sessions, now) {
 			o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		}
@@ -220,6 +225,7 @@ func (o *Office) expire(now clock.Instant, out *Out) {
 			resp = deposedResponse(p)
 		}
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: resp})
+		// The entry stays, without a request, until the log reports the outcome.
 		o.pending[id] = pendingResponse{deadline: clock.Never}
 	}
 }
@@ -228,7 +234,8 @@ func (o *Office) expire(now clock.Instant, out *Out) {
 // from its successor, which may not be elected for a long time.
 const deposedTimeout = time.Second
 
-// shortenDeadlines limits the wait of all pending requests to deposedTimeout.
+// shortenDeadlines limits the wait of all pending requests to deposedTimeout. A voter change keeps its own
+// deadline.
 func (o *Office) shortenDeadlines(now clock.Instant) {
 	for id, p := range o.pending { //pawl:unordered the entries are independent
 		if p.request != nil && p.change == nil {
@@ -245,7 +252,8 @@ func unknownOutcome(r *wire.Request, why string) wire.Response {
 	return wire.Response{Body: wire.ErrorResponse(r.Body, fmt.Errorf("%w: %s; the request may have been applied", wire.ErrTimedOut, why))}
 }
 
-// removeUnregistered removes unregistered nodes from the quorum.
+// removeUnregistered proposes to remove the nodes in toRemove from the quorum. A node leaves the list if it
+// is registered, or once Forget reports that it is no longer a member.
 func (o *Office) removeUnregistered() {
 	if !o.log.Leading() {
 		return
@@ -277,6 +285,7 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 		out.Messages = append(out.Messages, o.outsiders.Observe(m, now)...)
 		o.log.Received(m, now, &o.logOut)
 	}
+	// Note when the active controller, or the last one while there is none, was last heard from.
 	if body.From == o.log.Leader() || body.From == o.previous.node {
 		o.previous.node, o.previous.heard = body.From, now
 	}
@@ -311,6 +320,7 @@ func (o *Office) Busy() bool {
 		return false
 	}
 	for _, p := range o.pending { //pawl:unordered any match gives the same result
+		// Forwarded means that the request is a client's, and not a broker's own.
 		if p.hasRecords && p.request != nil && p.request.Forwarded {
 			return true
 		}
@@ -321,7 +331,7 @@ func (o *Office) Busy() bool {
 // quorumView returns the quorum's status in the controller's types, with wall-clock times.
 func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller.Quorum {
 	wallTime := func(at clock.Instant) record.Timestamp {
-		if at < 0 {
+		if at < 0 { // unknown
 			return -1
 		}
 		return wall - record.Timestamp(now.Sub(at).Milliseconds())
@@ -346,7 +356,8 @@ func (o *Office) Directory() [16]byte {
 // Lone reports whether this node is the only voter.
 func (o *Office) Lone() bool { return o.log.Quorum().Lone() }
 
-// propose proposes the batches, and completes p when they have committed.
+// propose proposes the batches, and completes p when they have committed. Without batches, p waits for the
+// earlier proposals.
 func (o *Office) propose(batches [][]metadata.Record, p pendingResponse, now clock.Instant, out *Out) {
 	p.hasRecords = len(batches) > 0
 	if p.request == nil || p.change != nil { // a voter change has its own deadline
@@ -381,6 +392,8 @@ func (o *Office) drain(now clock.Instant, out *Out) {
 		if got.Err != nil {
 			out.Err = got.Err
 		}
+		// If the cluster's feature level is higher than this node supports, the node must stop without acting
+		// on the new metadata.
 		if err := o.log.Image().FeatureLevel().CheckSupported(o.maxLevel()); err != nil {
 			out.Deltas, out.Err = nil, err
 		}
@@ -433,6 +446,8 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 		o.shortenDeadlines(now)
 	} else {
 		o.sessions.Activate(o.log.Image(), now)
+		// If the previous controller has been silent since before the election, its broker session need not
+		// start afresh. The last argument is how long the election took.
 		if p := o.previous; p.heard > 0 && p.heard < p.lostAt {
 			o.sessions.Replaced(p.node, p.heard, now.Sub(p.lostAt))
 		}
@@ -460,6 +475,7 @@ func (o *Office) complete(k metalog.Kept, now clock.Instant, out *Out) {
 		return
 	}
 	req, isHeartbeat := p.request.Body.(*kmsg.BrokerHeartbeatRequest)
+	// Confirm leadership with a linearizable read. When that succeeds, complete runs again for p.
 	if !p.confirmed && (isHeartbeat || !p.hasRecords) {
 		p.confirmed = true
 		o.lastPromise++
@@ -468,6 +484,9 @@ func (o *Office) complete(k metalog.Kept, now clock.Instant, out *Out) {
 		return
 	}
 	if isHeartbeat {
+		// The response carries the committed offset that the broker's metadata must reach and, if known, the
+		// cluster time. Answered records the lease that the response grants, or marks the response as fenced
+		// if the broker has been fenced meanwhile.
 		resp := p.response.(*kmsg.BrokerHeartbeatResponse)
 		wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, int64(k.Offset))
 		o.sessions.Answered(req, resp, now)

@@ -27,18 +27,20 @@ func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.Vi
 		out.Replies = append(out.Replies, wire.Reply{Caller: caller, Response: notController(r)})
 		return
 	}
+	// Both calls ignore requests other than a broker's heartbeats and registrations.
 	o.sessions.Heard(r.Body, now)
 	o.demoter.observe(r.Body, now)
 	p := pendingResponse{caller: caller, request: r, deadline: clock.Never}
 	if t, ok := r.Body.(kmsg.TimeoutRequest); ok {
 		p.deadline = now.Add(max(time.Duration(t.Timeout())*time.Millisecond, minRequestTimeout))
 	}
+	// The balancer takes over the requests that concern the rebalance plan.
 	if o.balancer.request(p, now, out) {
 		return
 	}
 	// Try the handlers that change metadata, then the read-only ones, then those of this package.
 	c := o.controller.WithContext(r.Context())
-	c.AdmitMutation = view.AdmitMutation
+	c.AdmitMutation = view.AdmitMutation // the client's quota for creating and deleting partitions
 	if res, ok := c.Decide(o.log.Scratch(), r.Body, o.rand); ok {
 		o.commit(p, res, now, out)
 		return
@@ -63,11 +65,15 @@ func (o *Office) commit(p pendingResponse, res controller.Result, now clock.Inst
 		out.Replies = append(out.Replies, wire.Reply{Caller: p.caller, Response: notController(p.request)})
 		return
 	}
-	if o.reports.observe(p.request.Body, res.Response, now) { // an accepted registration or heartbeat
+	// An accepted registration or heartbeat may also carry the records that initialize a new cluster: its
+	// feature level and its first users.
+	if o.reports.observe(p.request.Body, res.Response, now) {
 		batches = o.withBootstrapUsers(o.withBootstrapLevel(batches, now))
 	}
 	p.response = res.Response
 	o.propose(batches, p, now, out)
+	// A heartbeat may bring what an election (log positions) or a queued UpdateFeatures request (the node's
+	// supported level) was waiting for.
 	if req, ok := p.request.Body.(*kmsg.BrokerHeartbeatRequest); ok {
 		o.compareLogs(req, now, out)
 	}

@@ -48,7 +48,7 @@ func (s *survey) doneAt() clock.Instant {
 	case s.usage == nil:
 		return clock.Never
 	case len(s.pending) == 0:
-		return 0
+		return 0 // all brokers have responded, so it is due at once
 	}
 	return s.deadline
 }

@@ -33,7 +33,8 @@ func init() {
 	handlers.Register(kmsg.RemoveRaftVoter, (*Office).changeVoters)
 }
 
-// changeVoters begins a voter change, or rejects it at once.
+// changeVoters begins a voter change, or rejects it at once. ChangeVoters only validates the request: it
+// returns either a change with the response for its success, or no change and an error response.
 func (o *Office) changeVoters(p pendingResponse, view controller.View, now clock.Instant, out *Out) {
 	resp, change, _ := view.ChangeVoters(p.request.Body)
 	if change != nil {
@@ -51,6 +52,8 @@ func (o *Office) changeVoters(p pendingResponse, view controller.View, now clock
 		timeout = min(timeout, change.Timeout)
 	}
 	o.change = &voterChange{VoterChange: *change, caller: p.caller, response: resp, deadline: now.Add(timeout)}
+	// beginChange has made the proposal. A commit without records waits for it, and then calls
+	// changeCommitted.
 	p.change = o.change
 	o.commit(p, controller.Result{Response: resp}, now, out)
 }
@@ -82,8 +85,8 @@ func (o *Office) beginChange(c *controller.VoterChange) error {
 	return nil
 }
 
-// changeCommitted runs when the entry that assigns the node its new role has committed. The membership
-// may not reflect it yet, but that is enough for a request that waits only for the change to begin.
+// changeCommitted runs when the entry that assigns the node its new role has committed. The membership may
+// not reflect it yet, but that is enough for a request that waits only for the change to begin (c.Begun).
 func (o *Office) changeCommitted(c *voterChange, out *Out) {
 	c.committed = true
 	if c.Begun {
@@ -111,6 +114,7 @@ func (o *Office) abandonChange(leader metadata.NodeID, out *Out) {
 	if c == nil || leader == o.cfg.Node || c.committed && !c.Add && c.Node == o.cfg.Node {
 		return
 	}
+	// Report success if the change has already taken effect. failChange then sends nothing.
 	o.completeChange(out)
 	o.failChange(c, out)
 	o.change = nil

@@ -52,7 +52,8 @@ func (a *Alterations) Ask(self metadata.NodeID, epoch metadata.BrokerEpoch, prop
 	return a.last, req
 }
 
-// Altered passes the outcome of each proposal in a request to the table.
+// Altered passes the outcome of each proposal in request seq to the table. If there was no response, resp is
+// nil and err says why.
 func (a *Alterations) Altered(t *Table, seq uint64, resp *kmsg.AlterPartitionResponse, err error, at Moment, out *Out) {
 	type place struct {
 		topic metadata.TopicID
@@ -71,13 +72,15 @@ func (a *Alterations) Altered(t *Table, seq uint64, resp *kmsg.AlterPartitionRes
 	var rejected []ISRProposal
 	var reason error
 	for _, p := range a.open[seq] {
+		// An error of the whole request takes precedence over that of the partition. A partition that the
+		// response omits has an unknown outcome.
 		why := err
 		if answer := results[place{p.Log.Topic, p.Log.Partition}]; why == nil && answer == nil {
 			why = wire.ErrUnknown
 		} else if why == nil {
 			why = wire.ErrorOf(answer.ErrorCode)
 		}
-		if t.ISRDecided(p, why, at, out) {
+		if t.ISRDecided(p, why, at, out) { // applies the outcome, and reports whether it is a rejection
 			rejected, reason = append(rejected, p), why
 		}
 	}

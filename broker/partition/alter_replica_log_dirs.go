@@ -18,6 +18,7 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	switch {
 	case p == nil:
 		return metadata.ErrReplicaNotAvailable
+	// The replica is already being copied to the target, so only a later move in the queue is cancelled.
 	case mv.moves(p) && mv.current.target == target:
 		p.unqueueMove()
 		return nil
@@ -29,6 +30,7 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 		return fmt.Errorf("the replica does not fit into %s: %w", target.Path, storage.ErrNoSpace)
 	}
 	m := &move{partition: p, target: target}
+	// obstacle checks that the log is intact and that the target directory is usable.
 	if err := mv.obstacle(m, at.Now); err != nil && p.dir != to {
 		return fmt.Errorf("%w: %w", wire.ErrStorage, err)
 	}
@@ -38,6 +40,7 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 		mv.cancel(p, out)
 	}
 	if p.dir != to || mv.hasLeft(p) {
+		// A partition is in the queue exactly while it has a queuedMove, even a cancelled one.
 		if p.extra().queuedMove == nil {
 			mv.queue = append(mv.queue, p)
 		}
@@ -46,7 +49,8 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	return nil
 }
 
-// unqueueMove cancels the partition's move that has not begun, if it has one.
+// unqueueMove cancels the partition's move that has not begun, if it has one. The move stays in the queue
+// with a nil target, and is skipped when its turn comes.
 func (p *Partition) unqueueMove() {
 	if p.rare != nil && p.rare.queuedMove != nil {
 		p.rare.queuedMove.target = nil

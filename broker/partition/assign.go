@@ -53,7 +53,8 @@ func Brokers(m metadata.Image) []BrokerInfo {
 	return list
 }
 
-// SetImage sets the cluster metadata. The first call also starts the record of deleted topics.
+// SetImage sets the cluster metadata. The first call also starts the record of deleted topics, which
+// firstSequences needs to decide whether a new producer must start at sequence 0.
 func (t *Table) SetImage(m metadata.Image) {
 	if t.image = m; t.produces.first.deleted == nil {
 		t.produces.first.restart(m)
@@ -63,8 +64,8 @@ func (t *Table) SetImage(m metadata.Image) {
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
 // It must be called before the first Assign and after every change.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
-	// again means that this broker has registered anew. Its followers must then repeat their progress
-	// reports under the new broker epoch.
+	// again means that this broker has registered anew. Its follower replicas must then repeat their progress
+	// reports under the new broker epoch; Forget makes them do so.
 	again := t.node.Self == self && t.node.Epoch != epoch
 	t.brokers, t.disk.fullBrokers, t.dirFaults = brokers, 0, false
 	t.node.Self, t.node.Epoch, t.node.Brokers = self, epoch, make([]replica.Broker, len(brokers))
@@ -76,7 +77,8 @@ func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, bro
 			t.disk.fullBrokers++
 		}
 	}
-	// A complete ISR is affected only by a full disk.
+	// A change of brokers may let followers join or leave an ISR. An ISR that has all replicas is affected
+	// only by a full disk, so without one it suffices to review the under-replicated partitions.
 	affected := slices.Clone(t.isr.underReplicated)
 	if t.disk.fullBrokers > 0 {
 		affected = t.sorted()
@@ -103,16 +105,22 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	}
 	was := p.observe()
 	mp := a.Partition
+	// These two compare the new state with the old one, to count elections and ISR changes, and to report the
+	// log to the controller if it has to elect a leader among restarted replicas.
 	t.counters.assigned(p, mp, t.node.Self)
 	t.candidacies.assigned(p, mp, at.Now)
+	// Unless the assignment is stale, note whether the log may be discarded (expendable), and whether this
+	// broker has won an unclean election.
 	if mp.LeaderEpoch >= p.replica.Epoch() && mp.Epoch >= p.replica.PartitionEpoch() {
 		p.expendable = !slices.Contains(mp.ISR, t.node.Self) && !slices.Contains(mp.ELR, t.node.Self) && mp.Leader != t.node.Self
 		p.uncleanLeader = mp.Recovering && mp.Leader == t.node.Self
 	}
+	// An offline log returns to service here only if it was salvaged and an operator has accepted the loss.
 	if p.offline != nil && mp.Leader == t.node.Self {
 		p.resumeAsLeader(out)
 	}
 	var ro replica.Out
+	// Replicas that a reassignment is still adding do not count towards the cap on MinISR.
 	p.replica.Assigned(&replica.Term{
 		Leader: mp.Leader, LeaderEpoch: mp.LeaderEpoch, Epoch: mp.Epoch, Replicas: mp.Replicas, ISR: mp.ISR, ELR: mp.ELR,
 		MinISR: max(1, min(a.MinISR, len(mp.Replicas)-len(mp.Adding))), Recovering: mp.Recovering,
@@ -121,6 +129,7 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 		// The replica may have rejoined the ISR or ELR before the last report arrived.
 		p.reportOffline(out)
 	}
+	// Carry out the replica's output, and tell the fetcher what to fetch from which leader.
 	t.apply(p, was, &ro, at, out)
 	t.follower.updatePosition(p, at, out)
 }
@@ -158,11 +167,13 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 	if tp == nil {
 		return
 	}
+	// If the topic acknowledged writes from the page cache and its flush settings become stricter, flush now.
 	if old := &tp.Config; old.PageCache && (!cfg.PageCache || cfg.FlushMillis < old.FlushMillis || cfg.FlushMessages < old.FlushMessages) {
 		t.maintenance.flushAt = at.Now
 	}
 	tp.Config = cfg
 	tp.readThrottles(t.node.Self)
+	// The set of throttled replicas may have changed, so re-examine all that wait for a throttle.
 	t.throttles.wake(true, at, out)
 	for _, p := range tp.partitions {
 		if p == nil || !p.replica.Leading() {
@@ -195,9 +206,12 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 		delete(t.topics, tp.Name)
 		delete(t.ids, tp.ID)
 	}
+	// Count the log's outstanding jobs, so that their results are discarded and not taken for those of a
+	// later replica of the partition. forget returns the number of those that advance the log start offset.
 	if n := p.replica.InFlight() + t.deletions.forget(p); n > 0 {
 		t.dirOf(p).staleResults[id] += n
 	}
+	// Fail the pending produces, stop replicating, and fail the delayed fetches.
 	var ro replica.Out
 	p.replica.Resign(err, &ro)
 	t.writer.acknowledge(ro.Done, out)

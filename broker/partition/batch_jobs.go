@@ -21,9 +21,11 @@ const (
 type batchJobs struct {
 	waiting []batchJob
 	running map[job.Ticket]batchJob
-	bytes   int64 // reserved
+	bytes   int64 // the sum of the reservations that have been taken
 }
 
+// A batchJob is a job for one batch of a Produce request. done is called exactly once, with the job's result
+// or with the error of its cancellation.
 type batchJob struct {
 	job     job.Job
 	ticket  job.Ticket

@@ -28,7 +28,7 @@ type candidacies struct {
 	table    *Table
 	open     []candidacy
 	reportAt clock.Instant
-	warned   bool
+	warned   bool // the wait for a leader has been logged
 }
 
 // A candidacy is one such partition, with the leaderless state and the time at which it began.
@@ -79,14 +79,18 @@ func (c *candidacies) report(now clock.Instant, out *Out) {
 	}
 }
 
-// committedOldTail reports whether the high watermark has reached the end of a log that has no record of
-// this leader epoch or the one before. A former leader may have written other records at those offsets, and
-// only a saved high watermark lets this log win a comparison with a copy of that one. The caller therefore
-// requests a checkpoint.
+// committedOldTail reports whether the high watermark has reached the end of a log whose last record is older
+// than both this leader epoch and the one before. The caller then requests a checkpoint, which saves the high
+// watermark.
+//
+// The leader of an epoch in between may have written other records at the same offsets. If the controller
+// later compares this log with that leader's, the other has the newer epoch, and only a saved high watermark
+// proves that this log has the committed records.
 func (p *Partition) committedOldTail(now clock.Instant) bool {
 	r := &p.replica
 	if r.HighWatermark() < r.LogEnd() || r.EpochOf(r.LogEnd()-1) >= r.Epoch()-1 {
 		return false
 	}
+	// This concerns a leader that has followers, and a follower that has reached its leader's high watermark.
 	return r.Followed() || r.Following() && r.Position(now).HighWatermark == r.HighWatermark()
 }

@@ -19,14 +19,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// logCleaner schedules compaction. Every replica compacts its own log. The node
-// runs one pass at a time, as a series of bounded jobs, and throttles it by
-// delaying the next job.
+// logCleaner schedules compaction. Every replica compacts its own log.
+//
+// A periodic scan queues the logs that need compaction. A pass compacts one of them as a series of bounded
+// steps, each a job.Compact. When a step has finished an output segment, a job.Swap installs it in place of
+// its inputs. The node runs one pass at a time, and throttles it by delaying the next step.
 type logCleaner struct {
 	table *Table
 
 	enabled                                  bool
-	backoff                                  time.Duration
+	backoff                                  time.Duration // the interval between scans
 	memoryBytes, bufferBytes, bytesPerSecond int64
 
 	wakeAt     clock.Instant
@@ -36,17 +38,17 @@ type logCleaner struct {
 	rolling    []*Partition  // logs with an outstanding job.Roll, in order
 	pass       *cleanerPass  // nil between passes
 	busy       bool          // a Compact, Swap or StopCompaction is outstanding
-	active     bool          // a store holds memory or files for compaction
-	dir        job.Dir       // of that store
+	active     bool          // a directory's store holds memory or files for compaction
+	dir        job.Dir       // that directory
 }
 
 // cleanerPass is the compaction of one log.
 type cleanerPass struct {
 	partition *Partition
 	config    metadata.TopicConfig // the pass is abandoned if it changes
-	limit     record.Offset
-	stepAt    clock.Instant // when the last step was submitted
-	done      bool          // no step follows
+	limit     record.Offset        // the log is compacted below this offset
+	stepAt    clock.Instant        // when the last step was submitted
+	done      bool                 // no step follows
 	abandoned bool
 
 	freeBytes   int64 // on the disk when the pass began
@@ -93,7 +95,8 @@ func (c *logCleaner) reach(p *Partition) record.Offset {
 
 // wake submits the next job, or sleeps until the next scan.
 func (c *logCleaner) wake(at Moment, out *Out) {
-	// Without the controller, cleanup.policy may be out of date.
+	// Without the controller, cleanup.policy may be out of date, and without the cluster time (0) no
+	// tombstone can be dated. Compaction then pauses, and looks again after retryDelay.
 	switch running, stale := c.continues(at, out), at.Cluster == 0 || !c.table.MetadataRecent(at.Now); {
 	case running && stale:
 		c.wakeAt = at.Now.Add(retryDelay)
@@ -105,11 +108,14 @@ func (c *logCleaner) wake(at Moment, out *Out) {
 		c.sleep(at.Now.Add(retryDelay), out)
 		return
 	}
+	// A scan puts the internal logs first. So that they cannot starve the others, it is put off until some
+	// other log has had its turn or the queue is empty.
 	if (len(c.queue) == 0 || c.progressed) && at.Now >= c.scanAt {
-		if c.scan(at, out); len(c.rolling) > 0 {
+		if c.scan(at, out); len(c.rolling) > 0 { // continue once the segments are sealed
 			return
 		}
 	}
+	// Start a pass over the first queued log that still needs one.
 	for len(c.queue) > 0 {
 		p := c.queue[0]
 		if c.active && p.dir != c.dir {
@@ -139,12 +145,15 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 	out.Jobs = append(out.Jobs, job.In(c.dir, j))
 }
 
-// allowed reports whether the node may compact in a directory.
+// allowed reports whether the node may compact in a directory. Compaction may use part of the disk reserve
+// (Allows(true)). It is pointless while the store cannot remove the replaced files (filesPinned).
 func (c *logCleaner) allowed(d *directory) bool {
 	t := c.table
 	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && d.Online() && d.Space.Allows(true) && !d.filesPinned()
 }
 
+// eligible reports whether p may be compacted now. It must belong to a compacted topic, be open and in
+// service, and no truncation, repair, split or move may be working on its segments.
 func (c *logCleaner) eligible(p *Partition) bool {
 	return p.topic.Config.Compact && p.offline == nil && !p.resetting && !c.table.repairs.rewrites(p) && c.table.reclaimer.current != p &&
 		!c.table.mover.moves(p) && c.table.partition(p.log()) == p && c.allowed(c.table.dirOf(p))
@@ -152,6 +161,8 @@ func (c *logCleaner) eligible(p *Partition) bool {
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
 func (c *logCleaner) continues(at Moment, out *Out) bool {
+	// The disk has no room left. The pass counts as the cause if its output has taken over a third of the
+	// space that was free when it began. Otherwise it is abandoned below, without a backoff.
 	if c.pass != nil && !c.table.dirs[c.dir].Space.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}
@@ -165,15 +176,17 @@ func (c *logCleaner) continues(at Moment, out *Out) bool {
 // spaceBackoff is how long a log whose output did not fit waits, unless space is freed.
 const spaceBackoff = time.Hour
 
-// outOfSpace ends a pass whose output has filled the disk. Repeating it at every scan
-// would keep rejecting producers.
+// outOfSpace ends a pass whose output has filled the disk. Repeating it at every scan would keep rejecting
+// producers. The log therefore waits for spaceBackoff, or until the free space exceeds that at the start of
+// the pass by a quarter of the output.
 func (c *logCleaner) outOfSpace(at Moment, out *Out) {
 	s, x := c.pass, c.pass.partition.extra()
 	x.compactAfter, x.compactFreeBytes = at.Now.Add(spaceBackoff), s.freeBytes+s.outputBytes/4
 	c.fail(fmt.Errorf("the compacted segment needs over %d bytes; add space or lower segment.bytes: %w", s.outputBytes, storage.ErrNoSpace), at, out)
 }
 
-// due returns the compaction work that p needs now. There is none while it backs off for lack of space.
+// due returns the compaction work that p needs now; a Limit of 0 means none. There is none while p backs off
+// for lack of space (see outOfSpace). On a full disk, min.cleanable.dirty.ratio is disregarded.
 func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
 	space := c.table.spaceOf(p)
 	if x := p.rare; !c.eligible(p) || x != nil && at.Now < x.compactAfter && space.Total() > 0 && space.Free() < x.compactFreeBytes {
@@ -188,6 +201,8 @@ func (c *logCleaner) due(p *Partition, at Moment) cleanup.Work {
 // logs left from the last scan, so that none starves, and then the dirtiest. When space
 // is low, the most dirty bytes come first instead.
 func (c *logCleaner) scan(at Moment, out *Out) {
+	// The queue is sorted by descending priority. The logs that are still queued keep their order, just below
+	// the internal ones and above any dirty ratio.
 	priority := map[*Partition]int64{}
 	for i, p := range c.queue {
 		priority[p] = math.MaxInt64 - 1 - int64(i)
@@ -234,6 +249,7 @@ func tombstoneMillis(retentionMillis int64, at Moment) int64 {
 	return retentionMillis + min(max(int64(at.Wall-at.Cluster), 0), maxLagMillis, math.MaxInt64-retentionMillis)
 }
 
+// start begins a pass over p below the offset limit.
 func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Out) {
 	cfg := p.topic.Config
 	plan := &storage.CompactionPlan{
@@ -252,6 +268,7 @@ func (c *logCleaner) start(p *Partition, limit record.Offset, at Moment, out *Ou
 	c.step(plan, at, out)
 }
 
+// step submits the next step of the pass. plan is nil except in the first.
 func (c *logCleaner) step(plan *storage.CompactionPlan, at Moment, out *Out) {
 	c.pass.stepAt = at.Now
 	c.submit(job.Compact{Log: c.pass.partition.log(), Plan: plan}, out)
@@ -265,16 +282,18 @@ func (c *logCleaner) done(res job.Result, at Moment, out *Out) {
 		return
 	case job.Swap:
 		c.adopt(c.pass.partition, res)
+		// The log's size has changed, which invalidates a running search for expired records.
 		c.table.expiries.cancel(c.pass.partition)
 		c.pass.outputBytes = 0
 	case job.Compact:
 		c.account(res.Progress, at)
 		c.pass.done = res.Progress.Done
 	}
+	// Unless a swap is needed, the next step is left to wake, which honours the throttle.
 	switch {
 	case res.Err != nil:
 		c.fail(res.Err, at, out)
-	case !c.continues(at, out):
+	case !c.continues(at, out): // the pass was abandoned
 	case res.Progress.Swap:
 		c.submit(job.Swap{Log: c.pass.partition.log()}, out)
 	case c.pass.done:
@@ -290,12 +309,13 @@ func (c *logCleaner) roll(p *Partition, out *Out) {
 
 // rolled takes the result of a job.Roll.
 func (c *logCleaner) rolled(res job.Result, at Moment) {
+	// The results of one directory arrive in order, so this one is for its oldest outstanding roll.
 	i := slices.IndexFunc(c.rolling, func(p *Partition) bool { return p.dir == res.Dir })
 	c.adopt(c.rolling[i], res)
 	c.rolling, c.wakeAt = slices.Delete(c.rolling, i, i+1), max(c.wakeAt, at.Now)
 }
 
-// adopt takes the view that a roll or a swap has left.
+// adopt takes the view of the log that a roll or a swap has left, unless p has been closed meanwhile.
 func (c *logCleaner) adopt(p *Partition, res job.Result) {
 	if res.Err == nil && c.table.partition(p.log()) == p {
 		p.view = res.View
@@ -308,12 +328,15 @@ func (c *logCleaner) account(progress storage.CompactionProgress, at Moment) {
 	t.Stats.CleanerReadBytes += progress.ReadBytes
 	t.Stats.CleanerWrittenBytes += progress.WrittenBytes
 	c.pass.outputBytes += progress.WrittenBytes
+	// The size of a step's output is known only afterwards, so it is counted as issued and completed at once.
 	t.dirs[c.dir].Space.Issued(progress.WrittenBytes)
 	t.dirs[c.dir].Space.Completed(progress.WrittenBytes, at.Now)
 	micros := (progress.ReadBytes + progress.WrittenBytes) * 1_000_000 / c.bytesPerSecond
 	c.wakeAt = max(at.Now, c.pass.stepAt.Add(time.Duration(micros)*time.Microsecond))
 }
 
+// finish ends a completed pass. If the log is not yet clean up to the pass's limit, the next scan is brought
+// forward.
 func (c *logCleaner) finish(out *Out) {
 	p, clean := c.pass.partition, c.pass.partition.view.Compaction().Clean
 	if clean < c.pass.limit {
@@ -326,7 +349,8 @@ func (c *logCleaner) finish(out *Out) {
 		Attrs: append(p.attrs(), slog.Int64("offset", int64(clean)), slog.Int64("bytes", p.view.Size()))})
 }
 
-// fail ends the pass. The next scan tries the log again.
+// fail ends the pass. The next scan tries the log again. It is not counted as a failure if the log was
+// truncated, deleted or closed during the pass.
 func (c *logCleaner) fail(err error, at Moment, out *Out) {
 	t, p := c.table, c.pass.partition
 	if c.pass = nil; errors.Is(err, storage.ErrGone) || t.partition(p.log()) != p {
@@ -334,5 +358,5 @@ func (c *logCleaner) fail(err error, at Moment, out *Out) {
 	}
 	t.Stats.CompactionFailures++
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "compaction failed", Attrs: append(p.attrs(), slog.String("err", err.Error()))})
-	t.readFailed(p, err, at, out)
+	t.readFailed(p, err, at, out) // starts a repair if the cause is corruption
 }

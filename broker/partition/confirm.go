@@ -20,17 +20,17 @@ const (
 	defaultConfirmTimeout = 3 * time.Second
 )
 
-// confirmer delays reads that arrive without a lease. A read is linearizable if the
-// broker was still the leader at some time after it arrived, which either of two
-// things proves:
+// confirmer delays reads that arrive without a lease. The lease is the period in which the controller
+// promises not to give this broker's partitions another leader. A read is linearizable if the broker was
+// still the leader at some time after it arrived, which either of two things proves:
 //
 //   - A lease that ends after the arrival, even if it has expired when it is granted.
-//   - A reply to a later LeaderCheck from every replica that could be elected. The
-//     next leader would be one of them. This needs no controller.
+//   - A reply to a later LeaderCheck ("check") from every replica that could be elected. The next leader
+//     would be one of them. This needs no controller.
 type confirmer struct {
 	table   *Table
-	waiting []*barrier // oldest first
-	checkAt clock.Instant
+	waiting []*barrier    // oldest first
+	checkAt clock.Instant // when checks are next sent
 }
 
 // A barrier is a request that waits for its partitions to be confirmed.
@@ -38,16 +38,18 @@ type barrier struct {
 	arrived    clock.Instant
 	checked    clock.Instant // when checks were last sent for it; 0 if never
 	partitions []*Partition  // not confirmed yet
-	resume     func(Moment, *Out)
+	// resume continues the request. It is nil once it has been called.
+	resume func(Moment, *Out)
 }
 
 // leadership is what a partition's replicas have confirmed in one leader epoch.
 type leadership struct {
 	epoch     record.LeaderEpoch
 	confirmed map[metadata.NodeID]clock.Instant // send time of each replica's last confirmed check
-	failed    clock.Instant                     // arrival of the last request that timed out
+	failed    clock.Instant                     // arrival of the last request that timed out, or -1
 }
 
+// leadership returns the confirmations of the current leader epoch. It discards those of an earlier one.
 func (p *Partition) leadership() *leadership {
 	x := p.extra()
 	if x.checks == nil || x.checks.epoch != p.replica.Epoch() {
@@ -56,7 +58,8 @@ func (p *Partition) leadership() *leadership {
 	return x.checks
 }
 
-// electable calls f for each other replica that could become the next leader.
+// electable calls f for each other replica that could become the next leader: those that are or may be in the
+// ISR or ELR (MayLead), or all if the topic allows unclean elections.
 func (p *Partition) electable(f func(metadata.NodeID)) {
 	p.replica.Lags(func(l replica.Lag) {
 		if l.MayLead || p.topic.Config.UncleanLeaderAllowed {
@@ -69,6 +72,7 @@ func (c *confirmer) timeout() time.Duration {
 	return cmp.Or(c.table.cfg.ConfirmTimeout, defaultConfirmTimeout)
 }
 
+// checkable reports whether checks can confirm p: this broker leads it, and all brokers know LeaderCheck.
 func (c *confirmer) checkable(p *Partition) bool {
 	return p.replica.Leading() && c.table.image.FeatureLevel() >= metadata.LevelAvailability
 }
@@ -84,8 +88,9 @@ func (c *confirmer) current(p *Partition, arrived clock.Instant) bool {
 	return ok
 }
 
-// await calls resume once the partitions are current, or cannot be confirmed in time.
-// Nil partitions are ignored.
+// await calls resume once the partitions are current, or cannot be confirmed in time. resume must call
+// current to tell the two apart. It may run before await returns. Nil partitions are ignored, and await takes
+// ownership of the slice.
 func (c *confirmer) await(partitions []*Partition, at Moment, out *Out, resume func(Moment, *Out)) {
 	b := &barrier{arrived: at.Now, partitions: partitions, resume: resume}
 	if c.passed(b) {
@@ -102,12 +107,14 @@ func (c *confirmer) passed(b *barrier) bool {
 	return len(b.partitions) == 0
 }
 
-// release resumes a request if each of its unconfirmed partitions has timed out before and has not been
-// confirmed since. Waiting for such a partition would delay the healthy ones in every request. The barrier
-// stays queued, so that its checks are still sent.
+// release resumes a request unless it has a partition that is worth waiting for. A partition is not worth it
+// if an earlier request has timed out on it and it has not been confirmed since: the wait would delay the
+// healthy partitions in every request. A barrier that is resumed early in this way stays queued, so that its
+// checks are still sent.
 func (c *confirmer) release(at Moment, out *Out, b *barrier) {
 	if resume := b.resume; resume != nil && !slices.ContainsFunc(b.partitions, func(p *Partition) bool {
 		failed := p.leadership().failed
+		// The partition is worth waiting for if it has never timed out, or has been confirmed since.
 		return failed < 0 || c.current(p, failed)
 	}) {
 		b.resume = nil
@@ -117,6 +124,7 @@ func (c *confirmer) release(at Moment, out *Out, b *barrier) {
 
 // advance resumes the requests that are confirmed, and times out those that arrived at or before expired.
 func (c *confirmer) advance(expired clock.Instant, at Moment, out *Out) {
+	// A resumed request may call await again, which appends to c.waiting during this loop.
 	waiting := c.waiting
 	c.waiting = nil
 	waiting = slices.DeleteFunc(waiting, func(b *barrier) bool {
@@ -127,6 +135,8 @@ func (c *confirmer) advance(expired clock.Instant, at Moment, out *Out) {
 			b.partitions = nil
 		}
 		c.release(at, out, b)
+		// Remove a barrier that has nothing left to wait for, or that was resumed early and has had its
+		// checks sent.
 		return len(b.partitions) == 0 || b.resume == nil && b.checked != 0
 	})
 	c.waiting = append(waiting, c.waiting...)
@@ -146,6 +156,7 @@ func (c *confirmer) wake(at Moment, out *Out) {
 	c.update(at, out)
 }
 
+// update resumes the requests that are confirmed or have timed out.
 func (c *confirmer) update(at Moment, out *Out) { c.advance(at.Now.Add(-c.timeout()), at, out) }
 
 // Confirmation says that the broker led a partition at some time after AsOf.
@@ -166,8 +177,8 @@ func (t *Table) Confirm(topic string, index int32, at Moment, out *Out) {
 	})
 }
 
-// MetadataRecent reports whether the controller has confirmed the metadata within
-// Config.ConfirmTimeout, which is enough for background work.
+// MetadataRecent reports whether the broker's lease is valid, or expired less than Config.ConfirmTimeout ago.
+// The controller has then confirmed the metadata recently enough for background work.
 func (t *Table) MetadataRecent(now clock.Instant) bool {
 	return t.lease > 0 && now.Add(-t.confirmer.timeout()) < t.lease
 }

@@ -1,7 +1,8 @@
 package partition
 
-// What the broker knows about a corrupt log. The repairer (repair.go) works in passes: it inspects each
-// suspect range and copies what is damaged from another replica.
+// What the broker knows about a corrupt log. The repairer (repair.go) works in passes. In a pass it inspects
+// each suspect range once. If the range is damaged, it requests a copy of those batches from another replica
+// and writes it over the damage (a patch). Ranges that cannot be repaired are tried again in the next pass.
 
 import (
 	"errors"
@@ -24,29 +25,29 @@ const maxSuspects = 16
 // damage is the state of a log from the first sign of corruption until it is repaired or
 // discarded.
 type damage struct {
-	cause    error
+	cause    error         // the error that revealed the damage
 	from, to record.Offset // the offsets of cause, or empty if they are not known
 	located  bool          // an inspection has confirmed the damage
 	// stopsReads says that a read found the corruption, so the log must not stay in service.
 	stopsReads bool
-	offlineAt  clock.Instant // the earliest time to give up repairing in service
+	offlineAt  clock.Instant // the earliest time to take the partition offline
 
-	suspects []suspect // to be inspected in this pass
-	failed   []suspect // could not be repaired in this pass
-	stalled  bool      // the last pass left damage
-	retryAt  clock.Instant
-	backoff  time.Duration
+	suspects []suspect     // to be inspected in this pass
+	failed   []suspect     // could not be repaired in this pass
+	stalled  bool          // the last pass left damage
+	retryAt  clock.Instant // the earliest time of the next inspection
+	backoff  time.Duration // the last pause between two passes
 
 	timeout     time.Duration     // for a peer's reply
-	source      metadata.NodeID   // sent the last usable copy
-	corruptToo  []metadata.NodeID // last replied that they are damaged as well
-	copiedBytes int64
-	patchedAt   record.Offset // where the last patch in place began, or -1
+	source      metadata.NodeID   // the replica that sent the last usable copy, or NoNode
+	corruptToo  []metadata.NodeID // replicas whose last reply was that they are damaged too
+	copiedBytes int64             // taken from other replicas so far
+	patchedAt   record.Offset     // where the last patch in place began, or -1
 
 	// unrepairable means that copying ranges cannot repair the log. wantsRecopy means that discarding the
 	// log and copying all of it from the leader may succeed.
 	unrepairable, wantsRecopy bool
-	leaderCheck               leaderVerification
+	leaderCheck               leaderVerification // must be complete before the log is discarded
 
 	reportedEpoch metadata.PartitionEpoch // of the last report to the controller, or -1
 	resignAt      clock.Instant           // when resignIfSalvaged reports next, or 0
@@ -64,9 +65,9 @@ type suspect struct {
 // intact before this replica discards its own.
 type leaderVerification struct {
 	epoch     record.LeaderEpoch
-	next, end record.Offset
-	begun     bool
-	retryAt   clock.Instant
+	next, end record.Offset // the log is verified below next, and must be up to end
+	begun     bool          // the leader has replied once, which has set end
+	retryAt   clock.Instant // when to ask again after the leader reported damage
 }
 
 func (v *leaderVerification) complete(epoch record.LeaderEpoch) bool {
@@ -91,7 +92,8 @@ func (p *Partition) suspectOf(err error) suspect {
 
 func (p *Partition) wholeLog() suspect { return suspect{from: p.view.Start(), to: p.view.End()} }
 
-// addSuspect appends s, or merges it with a range that it touches.
+// addSuspect appends s, or merges it with an offset range that it overlaps or touches. If the list is full,
+// an offset range is merged into the last element, and a suspect with only a position is dropped.
 func addSuspect(list []suspect, s suspect) []suspect {
 	i := slices.IndexFunc(list, func(o suspect) bool { return o.near == nil && s.near == nil && o.from <= s.to && s.from <= o.to })
 	if i < 0 && len(list) < maxSuspects {
@@ -128,6 +130,7 @@ func (d *damage) describe(p *Partition) (string, telemetry.RepairState) {
 		text = fmt.Sprintf("offsets [%d, %d): %s", d.from, d.to, text)
 	}
 	switch {
+	// The whole log is to be copied again, from a leader that is not known to be damaged.
 	case d.wantsRecopy && p.replica.Following() && !slices.Contains(d.corruptToo, p.replica.Leader()):
 		return text, telemetry.RepairRecopying
 	case d.stalled || d.unrepairable:

@@ -51,8 +51,8 @@ type deletion struct {
 	caller   wire.Caller
 	resp     *kmsg.DeleteRecordsResponse
 	arrived  clock.Instant
-	deadline clock.Instant // for the followers
-	open     []deletionPart
+	deadline clock.Instant  // for the followers
+	open     []deletionPart // the partitions without a result
 }
 
 // deletionPart is a partition of a request that has no result yet.
@@ -74,6 +74,7 @@ func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *
 			}
 		}
 	}
+	// Wait until this broker is confirmed as their leader. In the callback, at is still the time of arrival.
 	t.confirmer.await(partitions, at, out, func(now Moment, out *Out) { t.deletions.handle(c, body, at.Now, now, out) })
 }
 
@@ -113,7 +114,7 @@ func (ds *deletions) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arri
 	ds.schedule(at.Now)
 }
 
-// validate returns the partition and its new log start offset.
+// validate returns the partition and its new log start offset. arrived is when the request arrived.
 func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestTopicPartition, arrived clock.Instant) (*Partition, record.Offset, error) {
 	p, err := ds.table.find(name, requested.Partition)
 	if err == nil {
@@ -128,6 +129,9 @@ func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestT
 		return nil, 0, fmt.Errorf("%w: cleanup.policy of %s does not include delete", metadata.ErrPolicyViolation, name)
 	}
 	offset, committed := record.Offset(requested.Offset), p.replica.HighWatermark()
+	// If the result depends on the high watermark, that must be up to date: this broker has been confirmed as
+	// the leader since the request arrived (current), and its high watermark covers the earlier leader epochs
+	// (Settled).
 	switch all := offset == toHighWatermark; {
 	case (all || offset > committed) && !ds.table.confirmer.current(p, arrived):
 		return nil, 0, errNoLease
@@ -146,9 +150,12 @@ func (ds *deletions) validate(name string, requested *kmsg.DeleteRecordsRequestT
 func (ds *deletions) lowWatermark(p *Partition) record.Offset {
 	low := p.replica.LogStart()
 	p.replica.Lags(func(l replica.Lag) {
+		// Ignore a follower that is down and is in neither the ISR nor the ELR.
 		if b := ds.table.brokerOf(p, l.Node); !l.MayLead && (b == nil || !b.Active) {
 			return
 		}
+		// A follower states its log start offset both in its progress reports (l) and in its fetch session
+		// (ask). Use the higher one.
 		start := l.LogStart
 		p.watch.Followers(func(node metadata.NodeID, ask *session.Ask) {
 			if node == l.Node && ask.LeaderEpoch == p.replica.Epoch() {
@@ -160,7 +167,8 @@ func (ds *deletions) lowWatermark(p *Partition) record.Offset {
 	return low
 }
 
-// check retries after a full disk and completes the requests that are done.
+// check completes the requests that are done. It also lets the follower replicas whose disk was full try
+// again to adopt their leader's log start offset.
 func (ds *deletions) check(at Moment, out *Out) {
 	if at.Now >= ds.retryAt {
 		full := ds.full
@@ -172,14 +180,15 @@ func (ds *deletions) check(at Moment, out *Out) {
 		}
 	}
 	ds.waiting = slices.DeleteFunc(ds.waiting, func(d *deletion) bool { return ds.tryComplete(d, at, out) })
-	ds.checkAt = 0
+	ds.checkAt = 0 // no check is scheduled
 	if len(ds.waiting) > 0 {
 		ds.schedule(at.Now)
 	}
 }
 
-// tryComplete fills in the results that are known, and responds if that is all of
-// them.
+// tryComplete fills in the results that are known, and responds if that is all of them. It reports whether it
+// has responded. A partition has its result when it has failed or timed out, or when the low watermark has
+// reached the requested offset.
 func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 	d.open = slices.DeleteFunc(d.open, func(o deletionPart) bool {
 		entry := &d.resp.Topics[o.topic].Partitions[o.index]
@@ -208,7 +217,8 @@ func (ds *deletions) tryComplete(d *deletion, at Moment, out *Out) bool {
 	return true
 }
 
-// deadline returns when a partition of a request times out.
+// deadline returns when a partition of a request times out. The request's own timeout applies only once the
+// leader's job that advances its log start offset has finished.
 func (ds *deletions) deadline(d *deletion, o deletionPart) clock.Instant {
 	if o.part.replica.LogStart() < o.offset && ds.raising[o.part].to >= o.offset { // the leader is still writing
 		return d.arrived.Add(deletionWait)

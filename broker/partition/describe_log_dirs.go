@@ -21,10 +21,10 @@ import (
 // volume (KIP-827), or -1 if it is unknown. The usable bytes exclude the reserve
 // and are 0 while the disk is full. 5 says whether the broker is cordoned (KIP-1066).
 
-// LogDir is a data directory.
+// LogDir is a data directory. If Total is -1, the table reports its own measurement of the volume.
 type LogDir struct {
 	Path          string
-	Total, Usable int64 // bytes of the volume, and how many of them are free; -1 for the table's measurement
+	Total, Usable int64 // bytes of the volume, and how many of them are free
 	Cordoned      bool  // new replicas are placed elsewhere
 }
 
@@ -46,6 +46,7 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 			requested[top.Topic][index] = true
 		}
 	}
+	// A partition may have both a running and a queued move. The running one comes first, and is reported.
 	moves := map[*Partition]*move{}
 	for m := range t.mover.pending {
 		if moves[m.partition] == nil {
@@ -70,6 +71,7 @@ func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, 
 	out.reply(c, wire.Response{Body: resp})
 }
 
+// describe returns the response entry of a directory, without its replicas. The sizes of a new entry are -1.
 func (d *directory) describe(first LogDir) kmsg.DescribeLogDirsResponseDir {
 	rd := kmsg.NewDescribeLogDirsResponseDir()
 	rd.Dir, rd.IsCordoned = d.Path, first.Cordoned

@@ -53,6 +53,8 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 	out.reply(c, wire.Response{Body: resp})
 }
 
+// active lists the partition's producers. The time of a producer's last write comes from the monotonic clock,
+// or from the snapshot (LastWrite) if it has not written since the restart.
 func (p *Partition) active(at Moment) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
 	list := []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{}
 	for _, a := range p.producers.Active() {

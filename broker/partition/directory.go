@@ -52,6 +52,7 @@ func (t *Table) CloseDir(index job.Dir, at Moment, out *Out) (closed []storage.L
 	t.mover.dirFailed(d, out)
 	err := fmt.Errorf("%w: its data directory on this broker has failed", replica.ErrNotLeader)
 	for _, p := range t.sorted() {
+		// A replica whose move has already made a durable copy in another directory stays open.
 		if p.dir == index && !t.mover.hasLeft(p) {
 			closed = append(closed, p.log())
 			out.unavailable(p)
@@ -72,10 +73,12 @@ func (t *Table) submit(p *Partition, j job.Job, out *Out) { t.submitUsing(p, j, 
 
 // submitUsing is submit for a job that may use the batch of a produce request.
 func (t *Table) submitUsing(p *Partition, j job.Job, use batchUse, out *Out) {
+	// During the last phases of a move to another directory, the mover holds the job and submits it later.
 	if t.mover.intercept(p, j, use) {
 		return
 	}
 	d := t.dirOf(p)
+	// Count an append against the free space. A leader's append also gets its entry in pinned.
 	if a, ok := j.(job.Append); ok {
 		if d.Space.Issued(diskCost(a.Batches)); !a.Fetched {
 			d.pinned = append(d.pinned, use)
@@ -84,8 +87,9 @@ func (t *Table) submitUsing(p *Partition, j job.Job, use batchUse, out *Out) {
 	out.Jobs = append(out.Jobs, job.In(p.dir, j))
 }
 
-// discardStale reports whether a job result belongs to a replica that was dropped, and
-// counts it. The broker may have a new replica of the partition by now.
+// discardStale reports whether a job result belongs to a replica that was dropped, and if so subtracts it
+// from staleResults. It must be called once per result. The broker may have a new replica of the partition by
+// now, but the old one's results arrive first.
 func (d *directory) discardStale(id storage.LogID) bool {
 	n := d.staleResults[id]
 	switch {
@@ -100,8 +104,9 @@ func (d *directory) discardStale(id storage.LogID) bool {
 	return true
 }
 
-// filesPinned reports whether a log is still unreadable. Until it is reset or deleted the
-// store removes no file, so compaction would only use more space.
+// filesPinned reports whether a log that had a read error at startup is still offline. Until it is reset or
+// deleted the store removes no file, so compaction would only use more space. The call also drops the logs
+// that no longer qualify from the front of d.unreadable.
 func (d *directory) filesPinned() bool {
 	for len(d.unreadable) > 0 {
 		if p := d.unreadable[0]; p.offline != nil && d.table.partition(p.log()) == p {
@@ -112,7 +117,8 @@ func (d *directory) filesPinned() bool {
 	return false
 }
 
-// InUse implements logdir.Logs.
+// InUse implements logdir.Logs. It reports whether this directory has synced records of a log (written), and
+// whether it has any, counting appends in flight (writing). The copy that a move is making counts too.
 func (d *directory) InUse(id storage.LogID) (written, writing bool) {
 	if p := d.table.partition(id); p != nil && p.dir == d.Index {
 		return p.replica.OnDisk() > 0, p.replica.LogEnd() > 0

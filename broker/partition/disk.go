@@ -73,7 +73,8 @@ func (t *Table) FileDeleteDelay(id storage.LogID) (time.Duration, bool) {
 	return 0, false
 }
 
-// diskCost estimates the space that an append takes in its segment and the journal.
+// diskCost estimates the space that an append takes. Each batch is written twice: to its segment and to the
+// journal.
 func diskCost(batches []record.Batch) (bytes int64) {
 	for _, b := range batches {
 		bytes += 2 * int64(len(b))
@@ -92,6 +93,8 @@ func (g *diskGuard) measured(res job.Result, at Moment, out *Out) {
 	if res.Err != nil {
 		res.Space.Total, res.Space.Free = d.Total(), d.Free()
 	}
+	// Record the measurement. While this disk is low on space, or any broker's is full, retention runs within
+	// a second.
 	if d.Measured(res.Space.Total, res.Space.Free); d.Low() || g.fullBrokers > 0 {
 		g.table.maintenance.retentionAt = min(g.table.maintenance.retentionAt, at.Now.Add(time.Second))
 	}
@@ -106,9 +109,10 @@ func (g *diskGuard) measured(res job.Result, at Moment, out *Out) {
 	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: []slog.Attr{slog.Int64("free_bytes", d.Free()), slog.Int64("reserve_bytes", d.Reserve()), dir.Attr()}})
 }
 
-// checkProduce returns an error unless every in-sync replica has room for a produce.
-// The node's own writes, which are offset commits, may use part of the reserve.
+// checkProduce returns an error unless every in-sync replica has room for a produce. own marks the node's own
+// writes, such as offset commits. They may use part of the reserve, and disregard the followers' disks.
 func (g *diskGuard) checkProduce(p *Partition, own bool) error {
+	// A move between directories is holding back the partition's appends, and has reached its memory limit.
 	if g.table.mover.holdsTooMuch(p) {
 		return fmt.Errorf("%w: the replica is switching to another directory", wire.ErrStorage)
 	}
@@ -128,8 +132,8 @@ func (g *diskGuard) checkProduce(p *Partition, own bool) error {
 	return fmt.Errorf("disk full on broker %d (delete topics, lower retention or add space; if pawl.disk.max.bytes is the limit, raise it and restart the broker): %w", full, storage.ErrNoSpace)
 }
 
-// hasRoomToFollow reports whether fetched batches may be appended. An in-sync
-// follower uses part of the reserve, so that what its leader accepted can commit.
+// hasRoomToFollow reports whether fetched batches may be appended. An in-sync follower, or one of an internal
+// topic, uses part of the reserve, so that what its leader accepted can commit.
 func (g *diskGuard) hasRoomToFollow(p *Partition) bool {
 	return !g.table.mover.holdsTooMuch(p) && g.table.spaceOf(p).Allows(p.replica.InSync() || metadata.IsInternal(p.topic.Name))
 }

@@ -41,16 +41,21 @@ import (
 )
 
 // fetchHandler holds the fetch sessions and the pending Fetch requests.
+//
+// Every fetch has a session, which is temporary if the fetcher uses none. A session has one entry per
+// partition. An entry is ready if its partition may have something to report, and settled once the fetcher is
+// up to date with it. A fetch examines only the ready entries.
 type fetchHandler struct {
 	table     *Table
 	sessions  *session.Cache
-	bySession map[*session.Session]*fetch
-	byPeer    map[metadata.NodeID]*fetch // the latest of each follower
-	byConn    map[uint64][]*fetch        // delayed fetches only
-	reads     map[job.Ticket]read
-	deadlines clock.Deadlines[*expiry]
-	woken     []*session.Entry // scratch space
+	bySession map[*session.Session]*fetch // the pending fetch of each session
+	byPeer    map[metadata.NodeID]*fetch  // the latest of each follower
+	byConn    map[uint64][]*fetch         // delayed fetches only
+	reads     map[job.Ticket]read         // outstanding read jobs
+	deadlines clock.Deadlines[*expiry]    // of the delayed fetches
+	woken     []*session.Entry            // scratch space
 
+	// awaitingLease has the fetches that wait until this broker's leadership is confirmed.
 	awaitingLease []*fetch // may include completed fetches
 	pruneAt       int      // length at which those are removed
 }
@@ -79,11 +84,11 @@ type fetch struct {
 	needsLease bool // it is in awaitingLease
 	maxBytes   int64
 	deadline   clock.Instant
-	expiry     *expiry // set once it is delayed
-	found      int64   // bytes available while it is delayed
-	parts      []fetchPart
-	jobs       int  // outstanding read jobs
-	read       bool // it has submitted read jobs
+	expiry     *expiry     // set once it is delayed
+	found      int64       // bytes available while it is delayed
+	parts      []fetchPart // the partitions of the response, as last collected
+	jobs       int         // outstanding read jobs
+	read       bool        // it has submitted read jobs
 }
 
 // fetchParams describes the fetcher.
@@ -110,14 +115,14 @@ func (a *fetchParams) consumer() bool { return a.peer == wire.NoPeer && !a.own }
 // fetchPart is one partition of a response.
 type fetchPart struct {
 	readResult
-	entry *session.Entry
+	entry *session.Entry // the partition in the session
 }
 
 // read is a job that a fetch waits for.
 type read struct {
 	fetch *fetch
 	part  *Partition
-	index int
+	index int // in fetch.parts
 }
 
 // Fetch handles a Fetch request.
@@ -128,6 +133,7 @@ func (t *Table) Fetch(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 // handle resolves the request's session and tries to complete it.
 func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.FetchRequest)
+	// A client must not use the session of another principal. The request is copied before it is changed.
 	if req.Peer == wire.NoPeer && h.sessions.Foreign(body.SessionID, req.Principal) {
 		body = new(*body)
 		body.SessionID = 0 // as if there were no such session
@@ -146,6 +152,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		maxBytes: maxBytes,
 		deadline: at.Now.Add(min(time.Duration(max(body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)),
 	}
+	// A new fetch ends the delay of the same follower's previous one, and of one whose session it closes.
 	if f.peer != wire.NoPeer {
 		h.completeNow(h.byPeer[f.peer], at, out)
 	}
@@ -159,15 +166,18 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		h.reject(f, err, out)
 		return
 	}
+	// A session has at most one pending fetch.
 	if before := h.bySession[s]; before != nil {
 		h.reject(before, wire.ErrInvalidSessionEpoch, out)
 	}
+	// Room is the sum of the partitions' size limits. Waiting for more than that would be in vain.
 	f.session, f.minBytes = s, min(f.minBytes, s.Room())
 	s.Owner = req.Principal
-	if req.Throttled {
+	if req.Throttled { // the client is far over its quota
 		h.respondEmpty(f, out)
 		return
 	}
+	// Without a lease this broker may have been replaced as the leader, so a client waits for confirmation.
 	if f.peer == wire.NoPeer && !h.table.leased(at) {
 		h.confirm(f, at, out)
 		return
@@ -197,19 +207,24 @@ func (h *fetchHandler) tryComplete(f *fetch, at Moment, out *Out) {
 	}
 	late := at.Now >= f.deadline
 	found, cold, immediate, blocked := h.collect(f, late, at, out)
+	// Keep waiting if nothing forces a response, no records need to be read from disk, there are fewer than
+	// min bytes, and there is both time left and a partition to wait for.
 	if !immediate && cold == 0 && found < f.minBytes && !late && f.session.Size() > 0 {
 		h.delay(f)
 		return
 	}
 	if blocked && !late {
-		// Omitting a partition would claim that it has no new records.
+		// The response goes out now, so collect again to give the blocked partitions their errors. Omitting a
+		// partition would claim that it has no new records.
 		_, cold, _, _ = h.collect(f, true, at, out)
 	}
-	f.session.Wait(false)
+	f.session.Wait(false) // the fetch is no longer delayed
 	if cold == 0 {
 		h.respond(f, out)
 		return
 	}
+	// Submit a read job for each partition whose records are not in memory. Each job may use all the room
+	// that the in-memory records leave (budget); respond applies the size limit to the total.
 	f.state, f.read = reading, true
 	h.track(f)
 	budget := f.maxBytes
@@ -236,13 +251,16 @@ func (h *fetchHandler) tryComplete(f *fetch, at Moment, out *Out) {
 	}
 }
 
-// collect reads the session's ready entries into f.parts. An incremental fetch skips entries with nothing
-// to report, and an entry whose records do not fit stays ready for the next fetch. A partition that cannot
-// be served yet (blocked) is omitted, or fails if late is set. collect returns the bytes found, the number
-// of partitions that need a read job (cold), whether the response must be sent at once, and whether a
-// blocked partition was omitted.
+// collect reads the session's ready entries into f.parts. An incremental fetch skips entries with nothing to
+// report, and an entry whose records do not fit stays ready for the next fetch. A partition that cannot be
+// served yet (blocked) fails if late is set, and otherwise returns nothing.
+//
+// collect returns the bytes found, the number of partitions that need a read job (cold), whether the response
+// must be sent at once, and whether a partition is blocked and has not failed.
 func (h *fetchHandler) collect(f *fetch, late bool, at Moment, out *Out) (found int64, cold int, immediate, blocked bool) {
+	// A full fetch, as opposed to an incremental one, must list every partition in its response.
 	full := f.session.Full()
+	// left is the room in the response, and some is whether the response has records yet.
 	left, some := f.maxBytes, false
 	f.parts = f.parts[:0]
 	for e := range f.session.Ready() {
@@ -254,6 +272,7 @@ func (h *fetchHandler) collect(f *fetch, late bool, at Moment, out *Out) (found 
 			v.immediate, blocked = false, true
 		case v.blocked != nil:
 			v.fail(v.blocked, f.version)
+		// Only the first records of a response may exceed the limits. These are left for the next fetch.
 		case some && v.region.Len > min(left, int64(e.MaxBytes)):
 			v.deferred = v.region.Len
 			v.region = storage.Region{}
@@ -268,6 +287,8 @@ func (h *fetchHandler) collect(f *fetch, late bool, at Moment, out *Out) (found 
 		if v.cold {
 			cold++
 		}
+		// An entry that is left out is settled if it has nothing pending. That requires it to be watched, so
+		// that a change of its partition makes it ready again.
 		if full || v.reportable(e) {
 			f.parts = append(f.parts, fetchPart{v, e})
 		} else if v.blocked == nil && v.deferred == 0 && e.Watched() {
@@ -286,6 +307,7 @@ func (h *fetchHandler) readDone(j job.Read, res job.Result, at Moment, out *Out)
 	r, ok := h.reads[j.Ticket]
 	assert.That(ok, "partition: read completed twice")
 	delete(h.reads, j.Ticket)
+	// If the partition is still open, readFailed starts a repair after corruption.
 	if res.Err != nil && h.table.partition(r.part.log()) == r.part {
 		h.table.readFailed(r.part, res.Err, at, out)
 	}
@@ -299,7 +321,7 @@ func (h *fetchHandler) readDone(j job.Read, res job.Result, at Moment, out *Out)
 		fp.region, fp.aborted = res.Region, res.Aborted
 	}
 	if f.jobs--; f.jobs == 0 {
-		h.dropRevoked(f)
+		h.dropRevoked(f) // the ACLs may have changed during the reads
 		h.respond(f, out)
 	}
 }

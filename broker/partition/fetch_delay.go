@@ -1,6 +1,8 @@
 package partition
 
-// Delayed fetches and the events that complete them.
+// Delayed fetches and the events that complete them. A fetch's session has one entry per partition, and each
+// partition's watch lists the entries that fetch it. An entry is ready while it may have something to
+// report, and is settled once it has not.
 
 import (
 	"slices"
@@ -17,8 +19,8 @@ type expiry struct{ fetch *fetch }
 func (h *fetchHandler) delay(f *fetch) {
 	clear(f.parts)
 	f.parts = f.parts[:0]
-	f.session.Wait(true)
-	if f.tracked {
+	f.session.Wait(true) // from now on, watch.News returns the session's entries
+	if f.tracked {       // it was delayed before
 		return
 	}
 	h.track(f)
@@ -69,19 +71,24 @@ func (h *fetchHandler) notify(p *Partition, appended bool, at Moment, out *Out) 
 	if p.watch.Empty() {
 		return
 	}
+	// News makes the partition's entries ready, and returns those whose fetch is delayed.
 	woken := p.watch.News(appended, h.woken[:0])
 	for _, e := range woken {
 		s := e.Session()
-		if s == nil {
+		if s == nil { // completing an earlier entry's fetch has ended this session
 			continue
 		}
 		f := h.bySession[s]
+		// Read only this partition, and replace its share of the bytes that the fetch has found.
 		v := h.table.reader.read(e, &f.fetchParams, f.maxBytes, at, out)
 		f.found += v.bytes() - e.Found
 		e.Found = v.bytes()
 		if v.needsLease {
 			h.awaitLease(f)
 		}
+		// Try to respond if the result cannot wait, needs a read job (cold), or brings the fetch to its min
+		// bytes. Otherwise settle the entry if it has nothing to report, except in a full fetch, whose
+		// response must list every partition.
 		if v.immediate || v.cold || f.found >= f.minBytes {
 			h.tryComplete(f, at, out)
 		} else if v.blocked == nil && !s.Full() && !v.reportable(e) {
@@ -127,6 +134,7 @@ func (h *fetchHandler) awaitLease(f *fetch) {
 	h.awaitingLease = append(h.awaitingLease, f)
 }
 
+// leaseRenewed retries the fetches that awaitLease has queued.
 func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
 	fetches := h.awaitingLease
 	h.awaitingLease = nil
@@ -159,6 +167,8 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 func (h *fetchHandler) confirm(f *fetch, at Moment, out *Out) {
 	var partitions []*Partition
 	for e := range f.session.Entries() {
+		// A partition that this broker follows counts too, if the consumer may read from followers. Only a
+		// lease can confirm such a partition.
 		if p, _ := h.table.entryOf(e, f.version); p != nil && (p.replica.Leading() || f.anyReplica) {
 			partitions = append(partitions, p)
 		}
@@ -169,9 +179,11 @@ func (h *fetchHandler) confirm(f *fetch, at Moment, out *Out) {
 		if f.state == completed {
 			return
 		}
+		// Make the entries of the unconfirmed partitions ready, so that they are examined and get an error. A
+		// settled entry would be omitted, as if it had no new records.
 		for _, p := range partitions {
 			if !h.table.confirmer.current(p, f.arrived) {
-				h.notify(p, false, at, out) // an idle entry would be omitted, as if it had no new records
+				h.notify(p, false, at, out)
 			}
 		}
 		h.untrack(f)

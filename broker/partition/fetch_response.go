@@ -20,6 +20,7 @@ func (h *fetchHandler) respond(f *fetch, out *Out) {
 	s := f.session
 	h.finish(f)
 	resp := &wire.FetchResponse{Version: f.version, SessionID: s.ID(), Topics: b.topics, Nodes: h.table.nodesOf(b.leaders, h.table.node.Self, f.listener)}
+	// A session without an id is a temporary one, for a fetcher that uses no session.
 	if s.ID() == 0 {
 		h.dropSession(s)
 	}
@@ -29,7 +30,7 @@ func (h *fetchHandler) respond(f *fetch, out *Out) {
 // respondEmpty responds without partitions. An existing session continues, and a new one is
 // not created, since its first response must be complete.
 func (h *fetchHandler) respondEmpty(f *fetch, out *Out) {
-	if f.session.Full() {
+	if f.session.Full() { // a full fetch, whose session is new
 		h.dropSession(f.session)
 	}
 	h.respond(f, out)
@@ -55,12 +56,12 @@ func (h *fetchHandler) finish(f *fetch) {
 type responseBuilder struct {
 	t    *Table
 	f    *fetch
-	left int64
+	left int64 // bytes of records that still fit
 	// some is set once the response has records.
 	some    bool
 	topics  []wire.FetchTopic
 	places  map[*session.Topic]int // in topics
-	leaders []metadata.NodeID
+	leaders []metadata.NodeID      // named in errors; the response gives their addresses (KIP-951)
 }
 
 // add appends a partition to the response, and records in its session entry what the fetcher was told.
@@ -79,7 +80,9 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.lastStable,
 		LogStartOffset: fp.logStart, More: fp.more,
 	}
-	// As in Kafka, the list is also empty rather than null if the partition was not looked up.
+	// The list of aborted transactions is null, except in two cases. One is a read_committed result without
+	// an error, a divergence or a redirect (fp.more). The other is a partition that was not looked up, such
+	// as an unknown or unauthorized one, which gets an empty list as in Kafka.
 	if b.f.readCommitted && fp.code == wire.CodeNone && fp.more == nil || fp.part == nil && fp.code != wire.Code(replica.ErrNotLeader) {
 		part.Aborted = &fp.aborted
 	}
@@ -94,6 +97,8 @@ func (b *responseBuilder) add(fp *fetchPart) {
 	}
 	topic := b.topic(e.Topic())
 	topic.Partitions = append(topic.Partitions, part)
+	// Record what was sent. After Fail, the next response includes the partition again. After Tell, it does
+	// so only if there are records or these offsets have changed.
 	switch {
 	case fp.code != wire.CodeNone || fp.more != nil:
 		e.Fail()

@@ -32,6 +32,8 @@ type firstSequences struct {
 	early       map[earlyKey]earlyBatch
 }
 
+// earlyKey identifies a producer in a partition. topic is the topic's name, or the bytes of its id if the
+// request had only an id that this broker did not know.
 type earlyKey struct {
 	topic     string
 	partition int32
@@ -45,7 +47,7 @@ type earlyBatch struct {
 	expires clock.Instant
 }
 
-// Deleted records that a topic was deleted.
+// Deleted records that a topic was deleted. If the set of deleted topics is full, it starts again.
 func (t *Table) Deleted(name string) {
 	f := &t.produces.first
 	if f.deleted == nil || len(f.deleted) == maxDeletedTopics {
@@ -67,6 +69,8 @@ func (f *firstSequences) mustStartAtZero(p *Partition, id record.ProducerID) boo
 // rejectedEarly records a batch for a partition that the broker does not have yet.
 func (f *firstSequences) rejectedEarly(topic string, partition int32, b producer.Batch, now clock.Instant) {
 	key := earlyKey{topic, partition, b.ID}
+	// Keep only the first rejected batch of a producer's newest epoch. A producer without an id has no
+	// sequences.
 	if old, ok := f.early[key]; b.ID == record.NoProducer || ok && old.epoch >= b.Epoch || len(f.early) == maxEarlyBatches {
 		return
 	}

@@ -70,7 +70,7 @@ func (t *Table) Received(from metadata.NodeID, epoch record.LeaderEpoch, got *wi
 	t.follower.received(from, epoch, got, at, out)
 }
 
-// received appends, truncates or resets as the response requires.
+// received appends, truncates or resets as the response requires. A reset discards the whole log.
 func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got *wire.FetchedPartition, at Moment, out *Out) {
 	p := f.table.partition(storage.LogID{Topic: got.Topic, Partition: got.Index})
 	if p == nil || !p.replica.Fetches(from, epoch) {
@@ -82,9 +82,12 @@ func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got 
 	// moves is whether the fetch position may have changed, so that the fetcher needs a new Follow.
 	moves := true
 	switch {
+	// The log is corrupt, and the response may allow the follower to discard it.
 	case p.offline != nil:
 		moves = f.discardCorrupt(p, got, out)
+	// The leader lacks committed records. keepsCommitted has paused fetching instead of truncating them.
 	case f.keepsCommitted(p, got, at, out):
+	// The leader has already deleted the records that this log needs next.
 	case errors.Is(got.Err, storage.ErrOutOfRange) && got.LogStart > p.replica.LogEnd():
 		f.resetToLeaderStart(p, got, out)
 	case got.Err != nil:
@@ -93,9 +96,12 @@ func (f *follower) received(from metadata.NodeID, epoch record.LeaderEpoch, got 
 		f.resetToLeaderStart(p, got, out) // the logs have no verifiable part in common
 	case got.Diverging.Epoch != record.NoEpoch:
 		f.truncate(p, got, at, out)
+	// The leader's compaction has removed tombstones that this log has not received.
 	case p.missedTombstones(got):
 		f.recopy(p, got, out)
 	default:
+		// This log is a prefix of the leader's. Adopt the leader's high watermark, append the batches, and
+		// follow the leader's log start offset.
 		p.replica.Agreed(got.HighWatermark, &ro)
 		f.table.throttles.received(p, got, at.Now)
 		f.extend(p, got, at, out)
@@ -142,7 +148,8 @@ func (f *follower) unthrottle(at Moment, out *Out) {
 	}
 }
 
-// extend validates fetched batches and appends them.
+// extend validates fetched batches and appends them. got.Bad is set if corrupt bytes followed the batches.
+// After corruption or on a full disk it pauses fetching; isr.schedule sets the timer that ends the pause.
 func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
 	bad, from := got.Bad, p.replica.LogEnd()
 	if len(got.Batches) > 0 && !f.table.disk.hasRoomToFollow(p) {
@@ -151,6 +158,8 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 		p.replica.Pause(at.Now.Add(spaceRetry))
 		f.table.isr.schedule(p)
 	} else if len(got.Batches) > 0 {
+		// The first batch may begin before the log end. If it is a placeholder for compacted offsets, trimGap
+		// shortens it. Otherwise only an empty log can take it, by restarting at the batch's base offset.
 		got.Batches = trimGap(got.Batches, p.replica.LogEnd())
 		if p.replica.Empty() && got.Batches[0].BaseOffset() < p.replica.LogEnd() {
 			f.resetToBatch(p, got, out)
@@ -172,8 +181,11 @@ func (f *follower) extend(p *Partition, got *wire.FetchedPartition, at Moment, o
 	}
 }
 
+// append submits batches that the replica has accepted, and adds them to the producer state. source says how
+// far the leader's log was compacted.
 func (f *follower) append(p *Partition, batches []record.Batch, source storage.Compaction, at Moment, out *Out) {
 	write, bytes := f.table.writer.newWrite(p, batches, source, at), int64(0)
+	// Compaction may have removed the markers of old transactions, which would otherwise stay open.
 	p.producers.Compacted(p.compaction().Clean)
 	for _, b := range batches {
 		p.producers.Add(producer.Of(b), at.Now)

@@ -16,10 +16,11 @@ import (
 // truncate removes the records that diverge from the leader's log.
 func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
 	d := got.Diverging
+	// end is the offset to truncate to, and below means that it is below the high watermark.
 	end, below, err := p.replica.Diverged(replica.Divergence{Epoch: d.Epoch, End: d.End})
 	if err != nil {
 		p.replica.Pause(at.Now.Add(spaceRetry))
-		f.table.isr.schedule(p)
+		f.table.isr.schedule(p) // sets the timer that ends the pause
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "leader sent an invalid diverging epoch",
 			Attrs: append(p.attrs(), slog.Int("leader", int(p.replica.Leader())), slog.String("err", err.Error()))})
 		return
@@ -33,8 +34,10 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
 	f.table.Stats.Truncations++
 	p.resetting = true
+	// Compaction, finished or running, may have removed older values in favour of any record below its reach.
+	// Truncating such a record would lose the key altogether, so the whole log is fetched again, provided
+	// that the replica is in neither the ISR nor the ELR (expendable).
 	if p.expendable && end < max(p.compaction().Reach, f.table.cleaner.reach(p)) {
-		// Compaction has removed older values in favour of records that are lost now.
 		assert.Reached("partition: truncation below compacted records")
 		f.table.submit(p, job.Reset{Log: p.log(), Start: got.LogStart}, out)
 		return
@@ -75,7 +78,8 @@ type firstFetch struct {
 	epoch record.LeaderEpoch
 }
 
-// appendFirst appends the response that waited for a reset, unless it is stale.
+// appendFirst appends the response that waited for a reset, if there is one. It is ignored unless the replica
+// still follows in the same leader epoch and its empty log ends where the first batch begins.
 func (f *follower) appendFirst(b *firstFetch, p *Partition, ro *replica.Out, at Moment, out *Out) {
 	if r := &p.replica; b != nil && r.Following() && r.Epoch() == b.epoch && r.Empty() && r.LogEnd() == b.got.Batches[0].BaseOffset() {
 		r.Agreed(b.got.HighWatermark, ro)
@@ -99,10 +103,14 @@ func (f *follower) reset(p *Partition, start record.Offset, out *Out) {
 	f.table.submit(p, job.Reset{Log: p.log(), Start: start}, out)
 }
 
-// truncated takes the result of a truncation or a reset.
+// truncated takes the result of a job.Truncate or a job.Reset.
+//
+// A truncation may take two jobs. The first, with Replay 0, removes the records. If the producer state in
+// memory cannot be rolled back that far, a second job reads the batches from which to rebuild it. The replica
+// learns of the truncation only after the last job.
 func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *Out) {
 	p := f.table.partition(id)
-	if f.table.dirs[res.Dir].discardStale(id) || p == nil {
+	if f.table.dirs[res.Dir].discardStale(id) || p == nil { // the partition was dropped meanwhile
 		return
 	}
 	was := p.observe()
@@ -110,21 +118,22 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	firstFetch := p.extra().firstFetch
 	p.extra().firstFetch, p.resetting = nil, false
 	cut, isCut := res.Job.(job.Truncate)
+	// A reset or a first job has failed, so the log is unchanged. The follower fetches again after a pause.
 	if res.Err != nil && cut.Replay == 0 {
 		p.replica.TruncateFailed(at.Now.Add(spaceRetry), &ro)
 		p.replica.Raised(p.view.Start(), epochsOf(p.view)) // records may have been deleted meanwhile
 		f.table.apply(p, was, &ro, at, out)
 		f.updatePosition(p, at, out)
 		if d := p.damage(); d != nil && d.stalled && errors.Is(res.Err, storage.ErrUnread) {
-			// The damaged run includes the diverging records, which no other replica can supply.
+			// The truncation needs to read a part of the log that repair has failed to restore. That part
+			// includes the diverging records, which no other replica can supply.
 			f.table.markOffline(p, res.Err, at, out)
 		} else {
 			f.table.readFailed(p, res.Err, at, out)
 		}
 		return
 	}
-	// If the producer state in memory cannot be rolled back this far, a second job reads the batches from
-	// which to rebuild it. Replay is 0 in the first job only.
+	// Submit the second job if it is needed. Window is the number of batches that are kept per producer.
 	if isCut && cut.Replay == 0 && !p.producers.Exact(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")
 		p.view, p.resetting = res.View, true
@@ -136,13 +145,14 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	case isCut && err == nil:
 		err = f.rollBackProducers(p, cut, res, at)
 	case !isCut:
+		// A reset leaves an empty log, which has neither producers nor corruption.
 		p.offline, p.producers = nil, producer.State{}
 		p.extra().damage, p.extra().falseAlarms = nil, 0
 	}
 	p.view = res.View
 	p.replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &ro)
-	f.table.markChanged(p)
-	f.table.settle(p)
+	f.table.markChanged(p) // the next checkpoint must save the new producer state
+	f.table.settle(p)      // passes the high watermark to the producer state
 	f.appendFirst(firstFetch, p, &ro, at, out)
 	f.table.apply(p, was, &ro, at, out)
 	f.updatePosition(p, at, out)
@@ -151,7 +161,8 @@ func (f *follower) truncated(id storage.LogID, res job.Result, at Moment, out *O
 	}
 }
 
-// rollBackProducers makes the producer state match the truncated log.
+// rollBackProducers makes the producer state match the truncated log. After a first job it undoes the removed
+// batches in memory. After a second it restores the stored snapshot and replays the batches that follow it.
 func (f *follower) rollBackProducers(p *Partition, j job.Truncate, res job.Result, at Moment) error {
 	if j.Replay == 0 {
 		p.producers.Cut(res.View.End())

@@ -29,8 +29,8 @@ type Glance struct {
 	Epochs        []replica.EpochStart
 	View          storage.View
 	Dir           job.Dir // holds the log
-	Damage        error
-	Repairing     bool // the log is corrupt or suspected to be, whether or not it is offline
+	Damage        error   // why the partition is offline, or nil
+	Repairing     bool    // the log is corrupt or suspected to be, whether or not it is offline
 
 	Leader         metadata.NodeID // NoNode if there is no leader
 	PartitionEpoch metadata.PartitionEpoch

@@ -14,8 +14,8 @@ import (
 // isrManager runs the replicas' timers and sends their ISR proposals.
 type isrManager struct {
 	table           *Table
-	underReplicated []*Partition // led by this broker, with an incomplete ISR
-	reviews         clock.Deadlines[*Partition]
+	underReplicated []*Partition                // led by this broker, with an incomplete ISR
+	reviews         clock.Deadlines[*Partition] // the replicas' timers, including those of followers
 }
 
 // BrokerState is an ISR member with its broker epoch (KIP-903).
@@ -94,17 +94,20 @@ func (im *isrManager) propose(p *Partition, pr *replica.Proposal, out *Out) {
 	out.AlterISR = append(out.AlterISR, ISRProposal{Log: p.log(), LeaderEpoch: pr.LeaderEpoch, PartitionEpoch: pr.Epoch, ISR: isr})
 }
 
-// schedule updates the partition's timer and its membership of underReplicated.
+// schedule updates the partition's timer and its membership of underReplicated. The timer only ever moves
+// earlier; the superseded entry stays in reviews, and reviewDue skips it.
 func (im *isrManager) schedule(p *Partition) {
 	if at := p.replica.ReviewAt(im.table.nodeFor(p)); at < p.reviewAt {
 		p.reviewAt = at
 		im.reviews.Add(at, p)
 	}
+	// Short means that this broker leads the partition and some replica is outside the ISR.
 	switch short := p.replica.Short(); {
 	case short && p.listIndex < 0:
 		p.listIndex = int32(len(im.underReplicated))
 		im.underReplicated = append(im.underReplicated, p)
 	case !short && p.listIndex >= 0:
+		// Remove p by moving the last element into its place.
 		last := im.underReplicated[len(im.underReplicated)-1]
 		im.underReplicated[p.listIndex], last.listIndex = last, p.listIndex
 		im.underReplicated[len(im.underReplicated)-1] = nil
@@ -121,7 +124,7 @@ func (im *isrManager) reviewDue(at Moment, out *Out) {
 			return
 		}
 		if p.reviewAt > at.Now || im.table.partition(p.log()) != p {
-			continue // it was reviewed meanwhile
+			continue // it was reviewed or dropped meanwhile
 		}
 		p.reviewAt = clock.Never
 		im.review(p, at, out)
@@ -134,6 +137,7 @@ func (im *isrManager) review(p *Partition, at Moment, out *Out) {
 	var ro replica.Out
 	resumed := p.replica.Review(im.table.nodeFor(p), at.Now, &ro)
 	im.table.apply(p, was, &ro, at, out)
+	// resumed means that a follower's pause has ended, so that it may fetch again.
 	if resumed {
 		im.table.follower.updatePosition(p, at, out)
 	}

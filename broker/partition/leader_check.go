@@ -27,11 +27,14 @@ func init() {
 	})
 }
 
-// sendChecks asks the replicas about the partitions that requests wait for.
+// sendChecks asks the replicas about the partitions that requests wait for. Each replica gets one message, in
+// which a partition appears once.
 func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 	self, checks, seen := &c.table.node, map[metadata.NodeID]*wire.LeaderCheck{}, map[*Partition]bool{}
 	c.checkAt = now.Add(checkRetry)
 	for _, b := range c.waiting {
+		// A check confirms only the requests that arrived strictly before it was sent. So a request's first
+		// check is due a nanosecond after its arrival, and later ones every checkRetry.
 		due := b.arrived + 1
 		if b.checked != 0 {
 			due = b.checked.Add(checkRetry)

@@ -71,7 +71,7 @@ type listOffsets struct {
 	caller  wire.Caller
 	body    *kmsg.ListOffsetsRequest
 	arrived clock.Instant
-	jobs    int
+	jobs    int // outstanding lookups, plus 1 until resolve has finished
 	resp    kmsg.ListOffsetsResponse
 }
 
@@ -105,6 +105,7 @@ func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment,
 func (h *listOffsetsHandler) resolve(l *listOffsets, out *Out) {
 	l.resp.Default()
 	l.resp.SetVersion(l.body.Version)
+	// counts has the occurrences of each partition in the request, and is set to 0 once it has its result.
 	counts := map[namedPartition]int{}
 	for _, top := range l.body.Topics {
 		for i := range top.Partitions {
@@ -142,6 +143,8 @@ func (l *listOffsets) known(err error) error {
 	return err
 }
 
+// resolvePartition fills in entry, submits a job that will, or returns the partition's error. An entry that
+// is left unchanged has offset and timestamp -1, which means that nothing was found.
 func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string, ask *kmsg.ListOffsetsRequestTopicPartition, out *Out) error {
 	if !supportsTimestamp(l.body.Version, ask.Timestamp) {
 		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, ask.Timestamp, l.body.Version)
@@ -154,9 +157,12 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 	if err := r.CheckLeader(record.LeaderEpoch(ask.CurrentLeaderEpoch)); err != nil {
 		return err
 	}
+	// The broker must have been confirmed as the leader since the request arrived.
 	if !h.table.confirmer.current(p, l.arrived) {
 		return errNoLease
 	}
+	// Only records below end count. A new leader's end may be too low until it is Settled, that is, until its
+	// high watermark covers the earlier leader epochs.
 	end := r.HighWatermark()
 	if l.body.IsolationLevel == readCommitted {
 		end = p.lastStable()
@@ -172,7 +178,7 @@ func (h *listOffsetsHandler) resolvePartition(l *listOffsets, entry *kmsg.ListOf
 	case earliest, earliestLocal:
 		start := r.LogStart()
 		entry.Offset, entry.LeaderEpoch = int64(start), int32(r.EpochOf(start))
-		if start == r.LogEnd() {
+		if start == r.LogEnd() { // an empty log has no record to take the epoch from
 			entry.LeaderEpoch = int32(r.Epoch())
 		}
 		return nil

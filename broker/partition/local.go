@@ -34,7 +34,8 @@ type LocalRead struct {
 	MaxBytes  int64
 }
 
-// ReadResult is the outcome of a LocalRead.
+// ReadResult is the outcome of a LocalRead. Start and End are the log start and end offsets. Region locates
+// the batches, and Compaction says how far their log has been compacted.
 type ReadResult struct {
 	ID                        uint64
 	Err                       error // as for a consumer's fetch
@@ -96,13 +97,17 @@ func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 		out.Reads = append(out.Reads, ReadResult{ID: r.ID, Err: err})
 		return
 	}
+	// Validate the position as for a consumer's fetch, which sets v.limit to the high watermark, or v.blocked
+	// if the leader cannot serve yet. An arrival time of -1 precedes every lease, so the read does not wait
+	// for leadership to be confirmed.
 	var v readResult
 	position := session.Entry{Ask: session.Ask{Offset: r.From, LeaderEpoch: r.Epoch, LastFetchedEpoch: record.NoEpoch}}
-	err = t.reader.checkConsumer(p, &position, &fetchParams{arrived: -1}, &v, at) // needs no lease
+	err = t.reader.checkConsumer(p, &position, &fetchParams{arrived: -1}, &v, at)
 	result := ReadResult{
 		ID: r.ID, Err: cmp.Or(err, v.blocked),
 		Start: p.replica.LogStart(), HighWatermark: p.replica.HighWatermark(), End: p.replica.LogEnd(),
 	}
+	// found is false if the batches are not in the log's in-memory tail, so that a job must locate them.
 	found := true
 	if result.Err == nil && r.From < v.limit {
 		result.Compaction = p.view.Compaction()

@@ -13,8 +13,8 @@ import (
 // deletions advances log start offsets for DeleteRecords, retention and followers.
 type deletions struct {
 	table   *Table
-	waiting []*deletion
-	checkAt clock.Instant // 0 if no request waits
+	waiting []*deletion   // pending DeleteRecords requests
+	checkAt clock.Instant // when those are next examined; 0 if there are none
 	raising map[*Partition]raising
 	full    []*Partition  // followers that had no space to advance their log start offset
 	retryAt clock.Instant // for those in full
@@ -37,6 +37,7 @@ func (ds *deletions) advanceStart(p *Partition, start record.Offset, out *Out) {
 		ds.raising = make(map[*Partition]raising)
 	}
 	ds.raising[p] = raising{start, r.jobs + 1}
+	// Deleted is the producer state of the deleted batches, which can no longer be rebuilt from the log.
 	ds.table.submit(p, job.RaiseStart{Log: p.log(), Start: start, Deleted: p.deletion(start)}, out)
 }
 
@@ -51,7 +52,7 @@ func (ds *deletions) followStart(p *Partition, out *Out) {
 // startAdvanced takes the result of a RaiseStart job.
 func (ds *deletions) startAdvanced(j job.RaiseStart, res job.Result, at Moment, out *Out) {
 	p := ds.table.partition(j.Log)
-	if ds.table.dirs[res.Dir].discardStale(j.Log) || p == nil {
+	if ds.table.dirs[res.Dir].discardStale(j.Log) || p == nil { // the partition was dropped meanwhile
 		return
 	}
 	if r := ds.raising[p]; r.jobs > 1 {
@@ -68,10 +69,11 @@ func (ds *deletions) startAdvanced(j job.RaiseStart, res job.Result, at Moment, 
 		}
 	}
 	if errors.Is(res.Err, storage.ErrNoSpace) && p.replica.Following() {
-		// An idle leader would not repeat the offset.
+		// Retry on a timer, because an idle leader sends no response that would repeat the offset.
 		ds.full = append(ds.full, p)
 		ds.retryAt = at.Now.Add(fullPause)
 	}
+	// A failed job fails the DeleteRecords requests that it would have satisfied.
 	for _, d := range ds.waiting {
 		for i := range d.open {
 			if o := &d.open[i]; res.Err != nil && o.part == p && o.offset <= j.Start {

@@ -33,7 +33,7 @@ type maintenance struct {
 	stopped                        bool // the node is shutting down
 
 	unstable          map[*Partition]bool // partitions that may have an open transaction
-	oldestTransaction time.Duration
+	oldestTransaction time.Duration       // the age of the oldest one, as last measured
 }
 
 // RememberProducers sets producer.id.expiration.ms.
@@ -83,6 +83,7 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	}
 	if at.Now >= m.table.disk.nextMeasurement() {
 		m.table.disk.measure(at.Now, out)
+		// These two share the timer of the disk measurement, which fires at least once a second.
 		m.measureTransactions(at.Now)
 		m.table.produces.first.expire(at.Now)
 	}
@@ -128,9 +129,12 @@ func (m *maintenance) expireProducers(at Moment) {
 	for _, p := range m.table.sorted() {
 		known := p.producers.Len()
 		p.producers.Expire(at.Now - clock.Instant(m.producerExpiration))
+		// Producers that were restored from a snapshot expire by the wall time that it recorded, which needs
+		// the cluster time.
 		if at.Cluster > 0 {
 			p.producers.ExpireRestored(at.Cluster, m.producerExpiration)
 		}
+		// If producers were dated or removed, the next checkpoint must save the producer state.
 		if m.dateProducers(p, at) || p.producers.Len() < known {
 			m.table.markChanged(p)
 		}

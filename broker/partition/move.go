@@ -16,7 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A replica moves to another data directory in four phases (KIP-113):
+// A replica moves to another data directory in four phases (KIP-113). The original is its log in the present
+// directory, and the copy is the log that the move builds in the target directory.
 //
 //  1. copying: its batches are appended to a log in the target while it keeps serving.
 //  2. finishing: its jobs are held back, and the rest of the log and its snapshots are copied.
@@ -28,6 +29,7 @@ import (
 // After a crash the assignment decides which of the two logs is kept.
 
 const (
+	// moveStepBytes bounds one step, which reads batches from the original and appends them to the copy.
 	moveStepBytes = 4 << 20
 	// moveRetry is the pause while something else keeps a move from continuing.
 	moveRetry = 100 * time.Millisecond
@@ -48,11 +50,12 @@ const (
 type mover struct {
 	table          *Table
 	bytesPerSecond int64        // replica.alter.log.dirs.io.max.bytes.per.second
-	queue          []*Partition // have a queuedMove, unless it was cancelled
+	queue          []*Partition // each has a queuedMove, which may have been cancelled
 	current        *move
-	wakeAt         clock.Instant
+	wakeAt         clock.Instant // when advance is due; 0 means at once
 }
 
+// A move is the state of one replica's move. A ticket is the id that matches a job with its result.
 type move struct {
 	partition *Partition
 	target    *directory // nil if it was cancelled in the queue
@@ -66,12 +69,12 @@ type move struct {
 	stepAt      clock.Instant // when the last read was submitted
 	stepBytes   int64         // what it returned
 
-	held       []heldJob
-	heldBytes  int64
-	heldSince  clock.Instant
-	export     storage.Export // of the original, from the finishing phase on
-	imported   storage.View
-	checkpoint int64 // of the target, which must be durable
+	held       []heldJob      // the partition's jobs since the finishing phase began, in order
+	heldBytes  int64          // the size of their batches
+	heldSince  clock.Instant  // when that phase began
+	export     storage.Export // the original's final view and snapshots
+	imported   storage.View   // of the complete copy
+	checkpoint int64          // the number of the target's checkpoint that makes the copy durable
 }
 
 type heldJob struct {
@@ -107,7 +110,7 @@ func (mv *mover) intercept(p *Partition, j job.Job, use batchUse) bool {
 	if mv.holds(p) {
 		assert.Reached("partition: job held during a move")
 		if a, ok := j.(job.Append); ok {
-			m.heldBytes += diskCost(a.Batches) / 2
+			m.heldBytes += diskCost(a.Batches) / 2 // diskCost counts each batch twice
 		}
 		m.held = append(m.held, heldJob{j, use})
 		return true
@@ -115,6 +118,7 @@ func (mv *mover) intercept(p *Partition, j job.Job, use batchUse) bool {
 	switch j.(type) {
 	case job.Truncate, job.Reset:
 		if mv.moves(p) {
+			// Clearing the ticket makes done ignore the result of the outstanding job.
 			m.started, m.ticket, mv.wakeAt = false, 0, 0
 		}
 	}
@@ -125,6 +129,7 @@ func (mv *mover) intercept(p *Partition, j job.Job, use batchUse) bool {
 func (mv *mover) advance(at Moment, out *Out) {
 	t := mv.table
 	mv.wakeAt = clock.Never
+	// Take the next queued move that was not cancelled and whose replica is not already in the target.
 	for mv.current == nil && len(mv.queue) > 0 {
 		p := mv.queue[0]
 		if m := p.rare.queuedMove; m.target != nil && m.target.Index != p.dir {
@@ -141,6 +146,7 @@ func (mv *mover) advance(at Moment, out *Out) {
 		mv.fail(err, out)
 		return
 	}
+	// Wake up in time to fail the move if it holds the jobs for too long.
 	if m.phase > copying {
 		mv.wakeAt = m.heldSince.Add(maxHold)
 	}
@@ -149,10 +155,14 @@ func (mv *mover) advance(at Moment, out *Out) {
 	case m.ticket != 0 || m.phase == checkpointing:
 	case m.phase == finishing:
 		mv.copyFrom(m.export.View, at, out)
+	// The remaining cases are in the copying phase. Wait while a truncation, compaction or split is changing
+	// the original. Also do not begin to hold jobs while the controller is out of reach.
 	case p.resetting || t.cleaner.reach(p) > 0 || t.reclaimer.current == p || !t.MetadataRecent(at.Now) && m.caughtUp():
 		mv.wakeAt = at.Now.Add(moveRetry)
 	case at.Now < resumeAt:
 		mv.wakeAt = resumeAt
+	// What has been appended since the last read fits into one step, so begin the finishing phase. The result
+	// of Export includes all jobs that were submitted before, and later ones are held.
 	case m.caughtUp() && p.view.Size()-m.view.Size() <= moveStepBytes:
 		m.phase, m.heldSince, mv.wakeAt = finishing, at.Now, at.Now.Add(maxHold)
 		out.Jobs = append(out.Jobs, job.In(p.dir, job.Export{Ticket: mv.ticket(), Log: p.log()}))
@@ -196,24 +206,30 @@ func (mv *mover) ticket() job.Ticket {
 	return mv.current.ticket
 }
 
-// copyFrom submits the next job of a copy of view.
+// copyFrom submits the job that brings the copy closer to view, a view of the original.
 func (mv *mover) copyFrom(view storage.View, at Moment, out *Out) {
 	m := mv.current
+	// Begin a step. Start the copy afresh if there is none yet, or if the next records that it needs have
+	// been deleted from the original.
 	if m.view, m.stepAt, m.stepBytes = view, at.Now, 0; !m.started || m.next < view.Start() {
 		m.started, m.next, m.copiedBytes = false, view.Start(), 0
 	}
 	switch {
 	case m.next < view.End():
+		// A step reads at most a quarter of a second's budget.
 		stepBytes := min(moveStepBytes, max(mv.bytesPerSecond/4, 1))
 		out.Jobs = append(out.Jobs, job.ReadBatches{Ticket: mv.ticket(), View: view, From: m.next, MaxBytes: stepBytes})
+	// There is nothing to read. An empty step creates the copy if necessary, and its result calls advance.
 	case !m.started || m.phase == copying:
 		mv.copyIn(nil, at, out)
+	// The copy has all batches of the finishing phase. Import adds the log start offset and the snapshots.
 	default:
 		out.Jobs = append(out.Jobs, job.In(m.target.Index, job.Import{Ticket: mv.ticket(), Log: m.partition.log(), From: m.export}))
 	}
 }
 
-// copyIn appends batches of the original to the copy.
+// copyIn appends batches of the original to the copy. Unless the copy has started, the job first replaces it
+// with an empty log.
 func (mv *mover) copyIn(batches []record.Batch, at Moment, out *Out) {
 	m := mv.current
 	cfg := &m.partition.topic.Config
@@ -224,7 +240,7 @@ func (mv *mover) copyIn(batches []record.Batch, at Moment, out *Out) {
 	if len(batches) > 0 {
 		j.Start, m.next = batches[0].BaseOffset(), batches[len(batches)-1].NextOffset()
 	}
-	m.stepBytes = diskCost(batches) / 2
+	m.stepBytes = diskCost(batches) / 2 // the size of the batches
 	m.target.Space.Issued(diskCost(batches))
 	out.Jobs = append(out.Jobs, job.In(m.target.Index, j))
 }
@@ -235,7 +251,7 @@ func (mv *mover) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
 		mv.table.dirs[res.Dir].Space.Completed(diskCost(j.Batches), at.Now)
 	}
 	m := mv.current
-	if m == nil || m.ticket != ticket {
+	if m == nil || m.ticket != ticket { // the move was cancelled or restarted meanwhile
 		return
 	}
 	m.ticket = 0
@@ -257,6 +273,8 @@ func (mv *mover) done(ticket job.Ticket, res job.Result, at Moment, out *Out) {
 	mv.advance(at, out)
 }
 
+// jobFailed restarts or abandons the move after an error. A failed read of the original may also start a
+// repair.
 func (mv *mover) jobFailed(res job.Result, at Moment, out *Out) {
 	m := mv.current
 	if m.phase == copying && errors.Is(res.Err, storage.ErrGone) { // retention has overtaken the copy
@@ -269,7 +287,8 @@ func (mv *mover) jobFailed(res job.Result, at Moment, out *Out) {
 	}
 }
 
-// checkpointed asks for the new assignment once the copy is durable.
+// checkpointed is called after every checkpoint. Once the copy is durable, it switches reads to the copy and
+// asks the controller for the new assignment.
 func (mv *mover) checkpointed(at Moment, out *Out) {
 	m := mv.current
 	if m == nil || m.phase != checkpointing || m.target.Checkpointed() < m.checkpoint {
@@ -308,10 +327,11 @@ func (mv *mover) switchDir(out *Out) {
 	p, source := m.partition, t.dirOf(m.partition)
 	source.Replicas--
 	m.target.Replicas++
+	// The partition's next snapshot belongs in the target's checkpoint, and no longer in the source's.
 	source.changed = slices.DeleteFunc(source.changed, func(other *Partition) bool { return other == p })
 	p.dir, p.dirty = m.target.Index, false
 	t.markChanged(p)
-	t.expiries.cancel(p)
+	t.expiries.cancel(p) // a search for expired records may have used the original
 	mv.release(out)
 }
 
@@ -349,8 +369,10 @@ func (mv *mover) fail(err error, out *Out) {
 	mv.cancel(m.partition, out)
 }
 
-// dirFailed handles the failure of a move's target. In the assigning phase the request may still
-// take effect, so the replica goes offline with the target. The original stays, in case it does not.
+// dirFailed handles the failure of directory d, if it is the target of the current move. Before the assigning
+// phase, the move fails. In that phase the controller may still record the new directory, so the replica
+// switches to the target and goes offline with it. The original is closed but kept (Abandon), in case the
+// controller does not.
 func (mv *mover) dirFailed(d *directory, out *Out) {
 	switch m := mv.current; {
 	case m == nil || m.target != d:

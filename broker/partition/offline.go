@@ -34,22 +34,27 @@ func (t *Table) ReadFailed(id storage.LogID, err error, at Moment, out *Out) {
 func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 	corrupt, unreadable := errors.As(err, new(*storage.DamageError)), errors.Is(err, syscall.EIO)
 	switch {
+	// Repair the log from other replicas while it stays in service.
 	case (corrupt || unreadable) && t.canCopyRanges(p) && p.extra().falseAlarms < maxFalseAlarms:
 		if p.damage() == nil { // other damage is found again by the reads that follow the repair
 			t.repairs.suspect(p, p.suspectOf(err), err, at)
 		}
 		d := p.damage()
 		d.stopsReads = d.stopsReads || corrupt
+	// No such repair is possible. Corruption takes the log offline, but an I/O error, which may be temporary,
+	// does so only if another replica is in sync.
 	case corrupt || unreadable && t.inSyncElsewhere(p):
 		t.markOffline(p, err, at, out)
+	// These are expected, as when a read races with a deletion or a truncation.
 	case errors.Is(err, storage.ErrOutOfRange), errors.Is(err, storage.ErrGone), errors.Is(err, storage.ErrNoSpace):
 	default:
 		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "read failed", Attrs: append(p.attrs(), slog.String("err", err.Error()))})
 	}
 }
 
-// reportOffline tells the controller that the log is corrupt. Assign repeats the
-// report for every new partition epoch. For an unclean leader, see resignIfSalvaged.
+// reportOffline tells the controller that the log is corrupt. It does nothing before the first assignment,
+// when the partition epoch is -1, or if the log is already repaired. Assign repeats the report for every new
+// partition epoch. For an unclean leader, see resignIfSalvaged.
 func (p *Partition) reportOffline(out *Out) {
 	if epoch, d := p.replica.PartitionEpoch(), p.damage(); epoch >= 0 && !d.repaired() && !p.uncleanLeader {
 		d.reportedEpoch = epoch
@@ -70,8 +75,8 @@ func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	}
 	assert.Reached("partition: log corrupt")
 	p.offline = err
-	p.replica.Doubt()
-	out.unavailable(p)
+	p.replica.Doubt()  // a follower stops reporting its progress
+	out.unavailable(p) // a coordinator of this partition must stop serving
 	out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "partition is offline because its log is corrupt",
 		Attrs: append(p.damage().attrs(p), slog.String("advice", offlineAdvice))})
 	p.reportOffline(out)
@@ -97,6 +102,8 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	// The damage may be in uncommitted records that only this leader has. An eligible replica can
 	// then neither supply them nor catch up, but it can lead.
 	canTakeOver := func(n metadata.NodeID) bool { b := t.brokerOf(p, n); return mayBeIntact(n) && b != nil && b.Active }
+	// Stay in service unless there is a replacement: an in-sync replica that may be intact or, for a leader
+	// whose repair has stalled, a running eligible leader replica that may be.
 	if !slices.ContainsFunc(state.ISR, mayBeIntact) && !(p.replica.Leading() && d.stalled && slices.ContainsFunc(state.ELR, canTakeOver)) {
 		return false
 	}
@@ -105,7 +112,9 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 		assert.Reached("partition: corrupt leader hands over")
 		return true
 	}
-	// A corrupt follower does not block replication, so it stays until the ISR meets its minimum without it.
+	// A corrupt follower does not block replication, so it stays until the ISR can spare it: it is in neither
+	// the ISR nor the ELR, the ISR meets its minimum without it, or the ISR has all replicas and so cannot
+	// grow. Even then it goes offline only if its whole log has to be copied again.
 	spare := p.expendable || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
 	return spare && (d.wantsRecopy || d.stalled && !t.canCopyRanges(p))
 }
@@ -119,6 +128,8 @@ func (t *Table) awaitsHandover(p *Partition) bool {
 		return false
 	}
 	state, ok := t.image.Partition(p.topic.ID, p.index)
+	// The outcome is open if the image has a state that the replica has not applied yet, or if there is
+	// another replica to elect.
 	return !ok || state.Epoch != epoch || len(state.ISR)+len(state.ELR) > 1
 }
 
@@ -127,7 +138,7 @@ func (t *Table) awaitsHandover(p *Partition) bool {
 func (t *Table) bringOnline(p *Partition, withheld *replica.Proposal, at Moment, out *Out) {
 	assert.Reached("partition: repaired log returns to service")
 	p.offline = nil
-	p.replica.Forget()
+	p.replica.Forget() // a follower reports its progress again
 	if withheld != nil {
 		was := p.observe()
 		var ro replica.Out

@@ -51,9 +51,9 @@ const (
 // produceHandler holds the pending Produce requests.
 type produceHandler struct {
 	table   *Table
-	pending []*produce // oldest first; completed ones may stay until the next sweep
-	sweepAt clock.Instant
-	first   firstSequences
+	pending []*produce     // oldest first; completed ones may stay until the next sweep
+	sweepAt clock.Instant  // when pending is next checked for timeouts
+	first   firstSequences // decides at which sequence an unknown producer may start
 }
 
 // produce is a pending Produce request.
@@ -61,10 +61,10 @@ type produce struct {
 	caller          wire.Caller
 	listener        string
 	acks            acks
-	remaining       int // partitions without a result
-	recordErrors    int // in the response
-	pins            int // jobs and queues that use the request's bytes
-	failed          bool
+	remaining       int  // partitions without a result
+	recordErrors    int  // invalid records named in the response so far
+	pins            int  // jobs and queues that use the request's bytes, which are released at 0
+	failed          bool // some partition has an error
 	inUse           bool // an append may still use the request's memory
 	completed       bool
 	own             bool // it comes from the broker itself
@@ -92,6 +92,8 @@ func (t *Table) Produce(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	t.produces.handle(c, req, at, out)
 }
 
+// handle starts the append of each partition's batch. It responds if all have a result by then, and otherwise
+// adds the request to pending. The request starts with one pin, which keeps its bytes until handle returns.
 func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
 	body := req.Body.(*kmsg.ProduceRequest)
 	r := &produce{
@@ -106,7 +108,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	r.resp.Default()
 	r.resp.SetVersion(body.Version)
 	r.resp.Topics = r.topic[:0]
-	batches := req.Produce
+	batches := req.Produce // one for each partition of the request, in order
 	for _, top := range body.Topics {
 		rt := kmsg.NewProduceResponseTopic()
 		rt.Topic, rt.TopicID = strings.Clone(top.Topic), top.TopicID
@@ -131,6 +133,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	}
 	r.remaining--
 	if r.tryComplete(out); !r.completed {
+		// Drop the completed requests at the end of the list, so that it stays short between sweeps.
 		for n := len(h.pending); n > 0 && h.pending[n-1].completed; n-- {
 			h.pending = slices.Delete(h.pending, n-1, n)
 		}
@@ -139,8 +142,9 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 	}
 }
 
-// append validates one partition's batch and appends it. Unless it returns an
-// error, acknowledged will be called for the slot.
+// append validates one partition's batch and appends it, or queues it for recompression or verification. If
+// it returns an error, the caller must fail the slot. Otherwise the slot gets its result when the batch is
+// acknowledged or rejected. e.Err is an error that decoding or authorization has already found.
 func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wire.ProduceEntry, at Moment, out *Out) (err error) {
 	t, r := h.table, slot.request
 	if errors.Is(e.Err, wire.ErrTopicAuthorization) || errors.Is(e.Err, wire.ErrTransactionalIDAuthorization) {
@@ -155,10 +159,13 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 	t.counters.produced(p)
 	switch {
 	case p == nil:
+		// The partition may be about to be created here. Remember the rejected batch, so that the producer's
+		// later ones cannot overtake it then. The key is the topic's name or, failing that, its id.
 		if e.Err == nil && (r.resp.Version >= topicIDVersion || metadata.ValidateTopicName(slot.topic) == nil) {
 			h.first.rejectedEarly(cmp.Or(slot.topic, string(topicID[:])), slot.entry.Partition, producer.Of(e.Batch), at.Now)
 		}
 		return err
+	// The request does not have exactly one batch of a permitted kind for this partition.
 	case e.Unframed:
 		return e.Err
 	case r.acks < acksAll || r.acks > acksLeader:
@@ -166,9 +173,11 @@ func (h *produceHandler) append(slot produceSlot, topicID metadata.TopicID, e wi
 	case metadata.IsInternal(slot.topic) && !r.own:
 		return errInternal
 	}
+	// An invalid batch fails with its own error only if the partition would otherwise accept it.
 	if slot.entry.LogStartOffset = int64(p.replica.LogStart()); e.Err != nil {
 		return cmp.Or(p.checkWritable(r.acks), e.Err)
 	}
+	// If a batch of this producer was rejected before the partition existed, it must be retried first.
 	h.first.adopt(p, e.Batch.ProducerID(), at.Now)
 	if t.recompressor.enqueue(p, slot, e, at, out) {
 		return nil
@@ -194,14 +203,19 @@ func (h *produceHandler) refuse(p *Partition, b queuedBatch, err error, at Momen
 // verified means that the transaction coordinator has confirmed that it may open a transaction.
 func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.ProduceEntry, verified bool, at Moment, out *Out) error {
 	t, r, info := h.table, slot.request, producer.Of(e.Batch)
+	// If an earlier batch of this producer waits for verification, this one queues behind it.
 	if t.verifier.enqueue(p, queuedBatch{slot, e}) {
 		return nil
 	}
 	if err := h.validate(p, r, e, at); err != nil {
+		// Record the rejection, so that the producer's pipelined batches cannot overtake this one.
 		p.producers.Refused(info, at.Now)
 		return err
 	}
+	// base is -1 unless the batch is a duplicate. err is handled below, depending on needsVerification.
 	base, next, err := h.checkSequence(p, r, info)
+	// A transactional batch needs verification unless its producer has an open transaction here in the same
+	// producer epoch.
 	needsVerification := false
 	if info.Transactional && !verified {
 		status := p.producers.Status(info.ID)
@@ -212,9 +226,11 @@ func (h *produceHandler) appendTo(p *Partition, slot produceSlot, e wire.Produce
 		t.verifier.start(p, queuedBatch{slot, e}, out)
 		return nil
 	}
+	// As after a failed verification, the response has no log start offset.
 	if needsVerification && err != nil {
 		slot.entry.LogStartOffset = -1
 	}
+	// Without a lease, another leader may have newer producer state, and the error would be wrong.
 	if err != nil && !t.leased(at) {
 		assert.Reached("partition: sequence rejected without a lease")
 		h.rejectOnceConfirmed(p, slot, err, at, out)

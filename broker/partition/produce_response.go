@@ -31,6 +31,8 @@ func (h *produceHandler) acknowledged(slot produceSlot, base record.Offset, err 
 	case r.completed:
 		return
 	case err != nil:
+		// The append may have been failed early, as by a change of leader, while its job still reads the
+		// batch.
 		r.inUse = true
 		h.reject(slot, err)
 	default:
@@ -53,7 +55,9 @@ func (h *produceHandler) rejectOnceConfirmed(p *Partition, slot produceSlot, err
 	})
 }
 
-// fail rejects a batch, unless its request has timed out.
+// fail rejects a batch, unless its request has timed out. If the batch has invalid records, a job first finds
+// them, so that the response can name them. That is skipped for acks=0, which has no response, and while the
+// broker is stopping.
 func (h *produceHandler) fail(b queuedBatch, err error, out *Out) {
 	r := b.slot.request
 	switch invalid, ok := errors.AsType[*invalidRecordsError](err); {
@@ -72,11 +76,12 @@ func (h *produceHandler) reject(slot produceSlot, err error) {
 	slot.request.remaining--
 	entry := slot.entry
 	entry.ErrorCode, entry.ErrorMessage = wire.Code(err), kmsg.StringPtr(err.Error())
+	// An error has no base offset or append time, and most have no log start offset either.
 	if entry.BaseOffset, entry.LogAppendTime = -1, -1; !reportsLogStart(entry.ErrorCode) {
 		entry.LogStartOffset = -1
 	}
 	h.table.counters.rejected(h.table.topics[slot.topic], entry.ErrorCode)
-	h.addLeader(slot, err)
+	h.addLeader(slot, err) // names the current leader, if the error is about leadership
 }
 
 // reportsLogStart reports whether Kafka's response has the log start offset when the
@@ -103,7 +108,8 @@ func (p *produce) tryComplete(out *Out) {
 	out.reply(p.caller, wire.Response{Body: &p.resp, InUse: p.inUse})
 }
 
-// A batchUse keeps the memory of a produced batch from being freed.
+// A batchUse keeps the memory of a produced batch from being freed. That is the request's bytes and, for a
+// recompressed batch, its reservation in batchJobs. Each use is called a pin.
 type batchUse struct {
 	request *produce
 	memory  *reservation
@@ -133,6 +139,8 @@ func (p *produce) unpin(out *Out) {
 	}
 }
 
+// expired reports whether the request has timed out. While it has pins, the leader is still working on its
+// batches, and it gets at least minLocalWait.
 func (p *produce) expired(now clock.Instant) bool {
 	return now >= p.deadline && (p.pins == 0 || now >= p.arrived.Add(minLocalWait))
 }
@@ -157,11 +165,12 @@ func (h *produceHandler) expire(at Moment, out *Out) {
 func (h *produceHandler) timeOut(r *produce, out *Out) {
 	for _, top := range r.resp.Topics {
 		for i := range top.Partitions {
+			// A partition without a result has no error, and still has its initial base offset of -1.
 			if entry := &top.Partitions[i]; entry.ErrorCode == wire.CodeNone && entry.BaseOffset < 0 {
 				h.reject(produceSlot{request: r, topic: top.Topic, entry: entry}, wire.ErrTimedOut)
 			}
 		}
 	}
-	r.inUse = true
+	r.inUse = true // its appends may still be running
 	r.tryComplete(out)
 }

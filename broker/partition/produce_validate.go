@@ -48,9 +48,12 @@ func (h *produceHandler) validate(p *Partition, r *produce, e wire.ProduceEntry,
 	return nil
 }
 
-// checkSequence is producer.State.Check with the rules that depend on the request.
-// Under transaction version 2 every transaction starts at sequence 0.
+// checkSequence validates a batch's producer epoch and sequence. For a duplicate it returns the offsets
+// [base, next) of the original, and for a new batch -1. It also rejects a non-transactional batch from a
+// producer with an open transaction.
 func (h *produceHandler) checkSequence(p *Partition, r *produce, b producer.Batch) (base, next record.Offset, err error) {
+	// fresh means that a producer which the partition does not know must start at sequence 0. That holds if
+	// it cannot have written here before, and under transaction version 2, where every transaction does so.
 	fresh := h.first.mustStartAtZero(p, b.ID) || b.Transactional && r.resp.Version >= implicitAddVersion
 	if base, next, err = p.producers.Check(b, fresh); err == nil && !b.Transactional && p.producers.Status(b.ID).Open {
 		err = fmt.Errorf("%w: non-transactional batch of producer %d during its transaction", wire.ErrInvalidTxnState, b.ID)

@@ -21,9 +21,10 @@ const (
 	reclaimBackoff   = 10 * time.Second
 )
 
-// reclaimer frees the deleted records that share a segment with retained ones, while the disk is
-// low on space. Every replica does so for its own log, by splitting that segment in steps; see
-// storage.Store.CopyTail. The node runs one step at a time, each after a measurement of the disk.
+// reclaimer frees the deleted records that share a segment with retained ones, while the disk is low on
+// space. Every replica does so for its own log, by splitting that segment in steps. In a step, a job.CopyTail
+// copies retained batches from the end of the segment to a new one, and a job.Split installs that and frees
+// the bytes that it replaces. The node runs one step at a time, each after a measurement of the disk.
 type reclaimer struct {
 	table   *Table
 	queue   []*Partition // logs whose first segment has deleted records, the best first
@@ -31,6 +32,7 @@ type reclaimer struct {
 	current *Partition // the log with an outstanding CopyTail or Split
 }
 
+// needsReclaim reports whether the directory is low on space, and its store is able to remove files.
 func (d *directory) needsReclaim() bool { return d.Space.Low() && !d.filesPinned() }
 
 // next starts a step if one is due.
@@ -51,11 +53,12 @@ func (r *reclaimer) next(at Moment, out *Out) {
 		if first, ok := r.partlyDeleted(p); !ok {
 			r.queue = r.queue[1:]
 		} else if first.Active {
+			// Only a sealed segment can be split. The log stays first in the queue, and rolled continues.
 			t.cleaner.roll(p, out)
 			return
 		} else {
 			r.current, r.queue = p, r.queue[1:]
-			t.cleaner.abandon(p)
+			t.cleaner.abandon(p) // a compaction pass must not continue across a split
 			t.submit(p, job.CopyTail{Log: p.log(), View: p.view, MaxBytes: r.stepBytes(p), Urgent: t.spaceOf(p).Full()}, out)
 			return
 		}
@@ -76,7 +79,9 @@ func (r *reclaimer) scan(now clock.Instant) {
 	slices.SortStableFunc(r.queue, func(a, b *Partition) int { return cmp.Compare(share[b], share[a]) })
 }
 
-// partlyDeleted returns the first segment of p, if it can be split and the log starts within it.
+// partlyDeleted returns the first segment of p, and reports whether it can be split and the log starts within
+// it. A split needs an open, intact log that is not being truncated or moved, in a directory that needs the
+// space.
 func (r *reclaimer) partlyDeleted(p *Partition) (storage.SegmentInfo, bool) {
 	if r.table.partition(p.log()) == p && p.offline == nil && !p.resetting && p.damage() == nil && r.table.dirOf(p).needsReclaim() && !r.table.mover.moves(p) {
 		for first := range p.view.Segments() {
@@ -109,6 +114,7 @@ func (r *reclaimer) rolled(res job.Result, at Moment, out *Out) {
 // done takes the result of a CopyTail or a Split.
 func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 	t, p := r.table, r.current
+	// A CopyTail has made a copy, which a Split must install.
 	if res.Err == nil && res.Progress.Swap {
 		t.submit(p, job.Split{Log: p.log()}, out) // even if p was dropped: it removes the copy then
 		return
@@ -116,6 +122,7 @@ func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 	r.current = nil
 	open := t.partition(p.log()) == p
 	switch _, split := res.Job.(job.Split); {
+	// The log was closed or changed meanwhile, or CopyTail found nothing worth copying. Try the next log.
 	case !open || errors.Is(res.Err, storage.ErrGone), res.Err == nil && !split:
 		r.next(at, out)
 	case res.Err != nil:
@@ -124,6 +131,7 @@ func (r *reclaimer) done(res job.Result, at Moment, out *Out) {
 			Attrs: append(p.attrs(), slog.String("err", res.Err.Error()))})
 		t.readFailed(p, res.Err, at, out)
 	default:
+		// The Split has succeeded. The next step follows a new measurement of the disk and a new scan.
 		if freed := p.view.Size() - res.View.Size(); freed > 0 {
 			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "freed deleted records", Attrs: append(p.attrs(), slog.Int64("bytes", freed))})
 		}

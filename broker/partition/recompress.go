@@ -22,14 +22,14 @@ var errStopping = fmt.Errorf("%w: the broker is stopping", replica.ErrNotLeader)
 // go on in the order of their arrival, including those that needed no job.
 type recompressor struct {
 	table   *Table
-	queues  map[*Partition][]*recompression // never empty
+	queues  map[*Partition][]*recompression // by arrival; an empty queue is deleted
 	stopped bool
 }
 
 // A recompression is a batch in a partition's queue.
 type recompression struct {
 	queuedBatch
-	running bool
+	running bool  // its job has no result yet
 	err     error // why the batch is rejected
 }
 
@@ -51,18 +51,21 @@ func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
 func (rc *recompressor) enqueue(p *Partition, slot produceSlot, e wire.ProduceEntry, at Moment, out *Out) bool {
 	t, cfg, r := rc.table, &p.topic.Config, slot.request
 	target := storedCodec(cfg, e.Batch)
+	// The broker's own batches are never converted. A batch with the right codec waits only if the partition
+	// has a queue.
 	if r.own || target == e.Batch.Codec() && (len(rc.queues) == 0 || rc.queues[p] == nil) {
 		return false
 	}
 	b := &recompression{queuedBatch: queuedBatch{slot, e}}
 	rc.queues[p] = append(rc.queues[p], b)
-	r.pins++
+	r.pins++ // keeps the request's bytes until advance is done with the batch
 	switch {
 	case target == e.Batch.Codec():
 		assert.Reached("partition: batch queued behind a recompression")
 	case rc.stopped:
 		b.err = errStopping
 	default:
+		// Validate first, so that no job is spent on a batch that would be rejected anyway.
 		b.err = t.produces.validate(p, r, e, at)
 		b.running = b.err == nil
 	}
@@ -75,7 +78,8 @@ func (rc *recompressor) enqueue(p *Partition, slot produceSlot, e wire.ProduceEn
 		Ticket: t.lastTicket, Batch: e.Batch, PayloadBytes: e.Sizes.PayloadBytes,
 		Codec: target, Level: int(cfg.CompressionLevel), MaxBytes: int(cfg.MaxMessageBytes),
 	}
-	// Incompressible records grow slightly; the reservation is corrected afterwards.
+	// Reserve memory for the output, estimated as the uncompressed size. Incompressible records grow
+	// slightly, so finish corrects the reservation.
 	b.slot.memory = &reservation{bytes: int64(min(record.HeaderSize+j.PayloadBytes, j.MaxBytes)), users: 1}
 	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, memory: b.slot.memory, done: func(res job.Result, at Moment, out *Out) {
 		rc.finish(b, j, res)
@@ -90,16 +94,20 @@ func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Resul
 	switch b.running = false; {
 	case res.Err != nil:
 		b.err = res.Err
+	// The job returns no batch if its output exceeds j.MaxBytes.
 	case res.Batch == nil:
 		b.err = fmt.Errorf("%w: batch of %d bytes after conversion to the topic's compression.type, max.message.bytes is %d",
 			wire.ErrMessageTooLarge, res.Bytes, j.MaxBytes)
 	default:
 		assert.Reached("partition: batch recompressed")
-		b.Batch, b.Sizes.MaxRecordBytes = res.Batch, 0 // that limit is for the producer's codec
+		// max.decompressed.message.bytes applies to the batch as the producer compressed it, and has been
+		// checked. A size of 0 passes the check when the converted batch is validated.
+		b.Batch, b.Sizes.MaxRecordBytes = res.Batch, 0
 	}
 }
 
-// advance appends or rejects the batches at the head of a partition's queue.
+// advance appends or rejects the batches at the head of a partition's queue, up to the first whose job is
+// still running.
 func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 	h := &rc.table.produces
 	for queue := rc.queues[p]; len(queue) > 0 && !queue[0].running; queue = rc.queues[p] {
@@ -112,7 +120,7 @@ func (rc *recompressor) advance(p *Partition, at Moment, out *Out) {
 		if rc.stopped {
 			b.err = cmp.Or(b.err, errStopping)
 		}
-		if b.err != nil || b.slot.request.completed {
+		if b.err != nil || b.slot.request.completed { // completed means that the request has timed out
 			h.refuse(p, b.queuedBatch, b.err, at, out)
 		} else {
 			h.resume(p, b.queuedBatch, false, at, out)

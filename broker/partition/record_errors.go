@@ -42,7 +42,7 @@ func recordRules(c *metadata.TopicConfig, wall record.Timestamp) job.RecordRules
 // checkRecords checks the summary of a batch's records against the rules.
 func checkRecords(rules job.RecordRules, facts record.Facts) error {
 	switch {
-	case rules.RequireKey && facts.NullKey >= 0:
+	case rules.RequireKey && facts.NullKey >= 0: // the index of a record without a key, or -1
 		return &invalidRecordsError{errNullKey, rules}
 	case !rules.Allows(facts.MinTimestamp):
 		return &invalidRecordsError{timestampError(rules, facts.MinTimestamp), rules}
@@ -65,7 +65,9 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 	t, r := h.table, b.slot.request
 	t.lastTicket++
 	j := job.FindInvalid{Ticket: t.lastTicket, Batch: b.Batch, PayloadBytes: b.Sizes.PayloadBytes, Rules: cause.rules, MaxRecords: maxRecordErrors}
-	r.pins++ // a recompressed batch gives up its reservation, which later jobs may be waiting for
+	// Keep the request's bytes during the job. The memory reservation of a recompressed batch is not kept,
+	// because jobs ahead of this one in the queue may be waiting for it.
+	r.pins++
 	t.batchJobs.add(batchJob{job: j, ticket: j.Ticket, request: r, done: func(res job.Result, _ Moment, out *Out) {
 		defer r.unpin(out)
 		if r.completed {

@@ -10,7 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// recover initialises a partition from its recovered log.
+// recover initialises a partition from its recovered log. It restores the high watermark and the producer
+// state from the snapshot in the last checkpoint, and replays the batches after that (rec.After). A log that
+// is damaged, or whose snapshot cannot be decoded, starts offline.
 func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
 	p.view = rec.View
 	state, committed, err := restore(rec.Snapshot, at.Now)
@@ -28,14 +30,17 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
 	}
+	// The log had an I/O error, and may be intact. The store removes no file while that is so.
 	if rec.Unread {
 		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
 	}
 	// A log that an offline salvage has rebuilt may lack committed records, and starts offline.
 	if err == nil && p.holdSalvaged(rec, out) {
-		t.repairs.giveUp(p, p.offline, at)
+		t.repairs.giveUp(p, p.offline, at) // copying ranges cannot repair it
 		return
 	}
+	// A log that only lacks some bytes can be repaired with ranges from other replicas, and is offline until
+	// then. After any other damage it must be copied again whole, which markOffline arranges.
 	if rec.Incomplete && err == nil {
 		t.repairs.suspect(p, p.wholeLog(), rec.Damage, at)
 		t.takeOffline(p, rec.Damage, at, out)

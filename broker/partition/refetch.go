@@ -17,9 +17,9 @@ const (
 	minRefetches = 3
 )
 
-// refetches notices consumers that do not get past an offset, which is the only sign that their
-// checksums fail: Kafka's protocol has no way to say so. It samples one fetch per slot, and
-// partitions share the slots.
+// refetches notices consumers that do not get past an offset, which is the only sign that their checksums
+// fail: Kafka's protocol has no way to say so. It is a small hash table by partition. Each slot follows one
+// offset of one log, with the time when it was first served and the number of repetitions.
 type refetches [64]struct {
 	log    storage.LogID
 	offset record.Offset
@@ -37,6 +37,8 @@ func (s *repairSource) served(p *Partition, offset record.Offset, now clock.Inst
 		slot.count++
 	}
 	suspect := same && slot.count >= minRefetches && age >= refetchAge
+	// Start counting afresh after a suspicion. Another offset takes over the slot only once the present one
+	// has had enough time to become suspect.
 	if suspect || !same && age >= 2*refetchAge {
 		slot.log, slot.offset, slot.since, slot.count = id, offset, now, 0
 	}

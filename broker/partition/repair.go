@@ -30,7 +30,8 @@ type repairer struct {
 	wakeAt  clock.Instant
 }
 
-// track returns the partition's damage record, and creates it with cause if there is none.
+// track returns the partition's damage record, and creates it with cause if there is none. A log that other
+// replicas can repair may stay in service for offlineDelay.
 func (r *repairer) track(p *Partition, cause error, at Moment) *damage {
 	x := p.extra()
 	if x.damage == nil {
@@ -73,6 +74,7 @@ func (r *repairer) wake(at Moment, out *Out) {
 		}
 	}
 	r.damaged = slices.DeleteFunc(r.damaged, func(p *Partition) bool { return t.partition(p.log()) != p || p.damage() == nil })
+	// Give the turn to the first log that has work due, and move that log to the back.
 	for i := 0; i < len(r.damaged) && r.turn == nil; i++ {
 		if p := r.damaged[i]; r.startTurn(p, at, out) {
 			r.damaged = append(slices.Delete(r.damaged, i, i+1), p)
@@ -89,6 +91,8 @@ func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	if d.repaired() && p.view.OutOfService() { // the inspections missed what recovery had found
 		t.markOffline(p, d.cause, at, out)
 	}
+	// No damage is left. Finish once no truncation or turn is working on the log, and the controller cannot
+	// still be replacing this broker as its leader.
 	if d.repaired() && !p.resetting && (r.turn == nil || r.turn.partition != p) && !t.awaitsHandover(p) {
 		r.finish(p, at, out)
 		return
@@ -96,6 +100,7 @@ func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	if t.mustGoOffline(p, at.Now) {
 		t.takeOffline(p, d.cause, at, out)
 	}
+	// A salvaged log that has won an unclean election but cannot serve asks for another election.
 	p.resignIfSalvaged(at.Now, out)
 	for _, due := range [...]clock.Instant{at.Now.Add(repairTick), d.offlineAt, d.retryAt} {
 		if due > at.Now {
@@ -104,7 +109,8 @@ func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	}
 }
 
-// finish forgets the damage of a log that is whole again.
+// finish forgets the damage of a log that is whole again, and returns it to service. If no inspection found
+// any damage (located), the read failure counts as a false alarm.
 func (r *repairer) finish(p *Partition, at Moment, out *Out) {
 	x, d := p.extra(), p.damage()
 	if x.damage = nil; d.located {
@@ -126,12 +132,16 @@ func (r *repairer) startTurn(p *Partition, at Moment, out *Out) bool {
 	t, d := r.table, p.damage()
 	turn := &repairTurn{repairer: r, partition: p, damage: d, replyBy: clock.Never}
 	switch {
+	// There is nothing to repair, or a truncation or the end of a move must finish first.
 	case p.resetting || d.repaired() || t.mover.holds(p):
+	// No other replica can be asked for batches.
 	case p.offline != nil && !t.canCopyRanges(p):
 		d.stalled = true
 	case !d.unrepairable && at.Now >= d.retryAt:
 		r.turn = turn
 		turn.inspect(out)
+	// This offline follower has left the ISR and ELR (expendable), and wants to discard its log and fetch all
+	// of it again. The leader must first verify that its own log is intact.
 	case d.wantsRecopy && p.offline != nil && p.expendable && p.replica.Following() && !t.mayDiscard(p) && at.Now >= d.leaderCheck.retryAt:
 		r.turn = turn
 		turn.verifyLeader(at, out)
@@ -139,7 +149,8 @@ func (r *repairer) startTurn(p *Partition, at Moment, out *Out) bool {
 	return r.turn != nil
 }
 
-// endPass schedules another pass once every suspect has had its turn and some have failed.
+// endPass schedules another pass once every suspect has had its turn and some have failed. The repair then
+// counts as stalled, which is logged the first time.
 func (r *repairer) endPass(p *Partition, at Moment, out *Out) {
 	d := p.damage()
 	if len(d.suspects) > 0 || len(d.failed) == 0 {

@@ -24,8 +24,14 @@ type RepairTo struct {
 	Req *wire.Repair
 }
 
-// repairSource reads and verifies local logs for other replicas. It runs one job for each
-// peer's requests, and one for the reports of all.
+// repairSource reads and verifies local logs for other replicas. It takes three kinds of message:
+//
+//   - RepairRead requests a copy of a range of batches, with which the peer repairs its log.
+//   - RepairVerify requests the verification of the next part of the log.
+//   - RepairReport says that a follower has fetched corrupt batches. It causes an inspection, and has no
+//     reply.
+//
+// It runs at most one job for each peer's requests, and one for the reports of all.
 type repairSource struct {
 	table     *Table
 	requests  []peerRequest // with an outstanding job
@@ -42,6 +48,7 @@ type peerRequest struct {
 func init() {
 	handlers.Register(api.Repair, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
 		switch m := r.Body.(*wire.Repair); {
+		// The three kinds above come first. The others are replies to this broker's own repair.
 		case m.Kind <= wire.RepairVerify:
 			t.repairSource.handle(m, at, out)
 		case t.repairs.turn != nil:
@@ -54,6 +61,7 @@ func init() {
 // the log is unavailable; the peer repeats it.
 func (s *repairSource) handle(m *wire.Repair, at Moment, out *Out) {
 	t, p, report := s.table, s.table.partition(m.Log), m.Kind == wire.RepairReport
+	// A report is dropped if another report has a job, and a request if one of the same peer has.
 	for _, other := range s.requests {
 		if (other.Kind == wire.RepairReport) == report && (report || other.Node == m.Node) {
 			return
@@ -62,7 +70,9 @@ func (s *repairSource) handle(m *wire.Repair, at Moment, out *Out) {
 	if t.maintenance.stopped || p == nil || p.resetting || report && at.Now < s.reportAt {
 		return
 	}
-	// A salvage may have replaced lost records by gaps, which must not spread.
+	// Two cases get RepairCorrupt at once. A salvaged log that is not a plain prefix may have gaps in place
+	// of lost records, which must not spread. And a log with known damage cannot pass a verification,
+	// although it may still supply an intact range.
 	if errors.As(p.offline, new(*salvagedError)) && !p.salvageMark().Prefix || m.Kind != wire.RepairRead && p.damage() != nil {
 		s.reply(m, wire.Repair{Kind: wire.RepairCorrupt}, out)
 		return
@@ -93,27 +103,33 @@ func (s *repairSource) done(ticket job.Ticket, res job.Result, at Moment, out *O
 	return false
 }
 
+// complete replies to a request whose job has finished.
 func (s *repairSource) complete(req peerRequest, res job.Result, at Moment, out *Out) {
 	t, p := s.table, req.partition
 	corrupt := errors.As(res.Err, new(*storage.DamageError))
 	if t.partition(req.Log) != p || p.resetting || res.Err != nil && !corrupt {
 		return // the requester times out and asks again
 	}
+	// An inspection has located the damage. A read has not, so its whole range is suspect, unless a repair is
+	// already under way.
 	if corrupt && req.Kind != wire.RepairRead {
 		t.repairs.suspect(p, suspect{from: res.Repair.From, to: res.Repair.From + 1}, res.Err, at)
 	} else if corrupt && p.damage() == nil {
 		t.repairs.suspect(p, suspect{from: req.From, to: req.To}, res.Err, at)
 	}
 	switch {
+	// A read that met damage may still have intact batches to send.
 	case corrupt && len(res.Copy.Batches) == 0:
 		s.reply(req.Repair, wire.Repair{Kind: wire.RepairCorrupt}, out)
 	case req.Kind == wire.RepairRead:
 		s.reply(req.Repair, wire.Repair{Kind: wire.RepairCopy, Copy: res.Copy}, out)
 	default:
+		// From is where the verification continues, and To is the log end offset.
 		s.reply(req.Repair, wire.Repair{Kind: wire.RepairVerified, From: res.Repair.Next, To: p.view.End()}, out)
 	}
 }
 
+// reply sends m in reply to req, unless that is a report.
 func (s *repairSource) reply(req *wire.Repair, m wire.Repair, out *Out) {
 	if req.Kind != wire.RepairReport {
 		m.Node, m.ID, m.Log = s.table.node.Self, req.ID, req.Log

@@ -20,16 +20,25 @@ const (
 	maxReplyTimeout = 16 * time.Second
 )
 
-// A repairTurn is one step in the repair of a corrupt log. It inspects one suspect range. If it finds
-// damage, it asks the other replicas one by one for a copy, and patches the segment in place or rewrites
-// it. For a log that is to be discarded, a turn instead has the leader verify one part of its own log.
+// A repairTurn is one step in the repair of a corrupt log. It has one job or request outstanding at a time:
+//
+//   - It inspects the first suspect range of the log (job.Inspect).
+//   - If it finds damage, it asks the other replicas one by one for a copy, that is, for their batches at the
+//     damaged offsets.
+//   - It writes the copy over the damage (job.Patch).
+//   - If the store cannot patch in place, the turn builds a new segment in steps (job.Rewrite), requests a
+//     copy for each damaged range on the way, and installs the result (job.SwapRewrite).
+//
+// A pass gives a turn to each suspect range. A range that no replica can supply waits for the next pass.
+//
+// For a log that is to be discarded, a turn instead has the leader verify one part of its own log.
 type repairTurn struct {
 	repairer  *repairer
 	partition *Partition
 	damage    *damage
 
-	found     storage.RepairProgress // by the inspection
-	need      storage.RepairProgress // has the offsets to request
+	found     storage.RepairProgress // by the inspection: damage in [From, To), and where to go on (Next)
+	need      storage.RepairProgress // [From, To) are the offsets to request
 	writing   bool                   // a job that changes files is outstanding
 	rewriting bool                   // the store holds an unfinished rewrite
 
@@ -37,9 +46,9 @@ type repairTurn struct {
 	recopyHelps bool
 
 	sources []metadata.NodeID // not yet asked for need
-	asked   metadata.NodeID
-	request *wire.Repair  // awaits a reply until replyBy
-	replyBy clock.Instant // clock.Never without a request
+	asked   metadata.NodeID   // the replica that got the last request
+	request *wire.Repair      // awaits a reply until replyBy
+	replyBy clock.Instant     // clock.Never without a request
 }
 
 // obsolete reports whether the log was dropped or discarded, or the node is stopping.
@@ -54,12 +63,14 @@ func (rt *repairTurn) inspect(out *Out) {
 	out.Jobs = append(out.Jobs, job.Inspect{Ticket: t.lastTicket, Log: p.log(), View: p.view, From: s.from, Near: s.near})
 }
 
+// write submits a job that changes files.
 func (rt *repairTurn) write(j job.Job, out *Out) {
 	rt.writing = true
 	rt.repairer.table.submit(rt.partition, j, out)
 }
 
-// done takes the result of the turn's job.
+// done takes the result of the turn's job. It first records what the job has changed, which applies even if
+// the turn is obsolete, and then chooses the next step.
 func (rt *repairTurn) done(res job.Result, at Moment, out *Out) {
 	t, p := rt.repairer.table, rt.partition
 	rt.writing = false
@@ -86,6 +97,7 @@ func (rt *repairTurn) done(res job.Result, at Moment, out *Out) {
 	switch {
 	case rt.obsolete():
 		rt.end(at, out)
+	// For an inspection, a DamageError is a finding and not a failure.
 	case inspection && (res.Err == nil || errors.As(res.Err, new(*storage.DamageError))):
 		rt.inspected(res.Repair, res.Err, at, out)
 	case errors.Is(res.Err, storage.ErrNoSpace):
@@ -104,19 +116,24 @@ func (rt *repairTurn) done(res job.Result, at Moment, out *Out) {
 // inspected acts on an inspection, which has found damage unless cause is nil.
 func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Moment, out *Out) {
 	t, p, d := rt.repairer.table, rt.partition, rt.damage
+	// It is unknown what the log should hold, so only a copy of the whole log helps.
 	if found.Unrepairable {
 		t.markOffline(p, cause, at, out)
 		rt.end(at, out)
 		return
 	}
 	if cause == nil {
+		// This part is intact. The rest of the suspect is inspected by offset, and no longer by file
+		// position.
 		d.suspects[0].near = nil
 		rt.found = found
 		rt.skipPast(at, out)
 		return
 	}
+	// The suspect now begins at the damage, and covers at least all of it.
 	s := &d.suspects[0]
 	*s = suspect{from: found.From, to: max(s.to, found.To, found.From+1)}
+	// Log messages and health reports describe the first damage of the pass that is not repaired.
 	if len(d.failed) == 0 {
 		d.cause, d.from, d.to = cause, found.From, found.To
 	}
@@ -127,6 +144,7 @@ func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Mo
 	// is rewritten to a new file.
 	found.Rewrite = found.Rewrite || found.From == d.patchedAt
 	d.located, rt.found = true, found
+	// An empty range means that only the index is damaged, which needs no copy.
 	if found.From == found.To && t.recoveryEnabled() {
 		rt.write(job.Patch{Log: p.log(), Damage: found}, out)
 		return
@@ -134,7 +152,8 @@ func (rt *repairTurn) inspected(found storage.RepairProgress, cause error, at Mo
 	rt.fetch(found, at, out)
 }
 
-// written continues after a job that has changed files, or has rejected a copy.
+// written continues after a Patch, Rewrite or SwapRewrite that has returned no error. The store may still
+// have rejected the copy, in which case it has taken no bytes from it (CopiedBytes is 0).
 func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
 	t, p, step := rt.repairer.table, rt.partition, res.Repair
 	switch j := res.Job.(type) {
@@ -145,24 +164,26 @@ func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
 		case step.CopiedBytes > 0:
 			rt.damage.patchedAt = rt.found.From
 			rt.end(at, out) // the next inspection confirms it
+		// The store has rejected the copy.
 		case !step.Rewrite:
 			rt.unusable(at, out)
+		// The store asks for a rewrite, which may use part of the disk reserve (Allows(true)).
 		case !t.spaceOf(p).Allows(true):
 			rt.outOfSpace(at, out)
 		default:
-			t.cleaner.abandon(p)
+			t.cleaner.abandon(p) // the rewrite replaces an input of a running compaction
 			rt.rewriting = true
 			rt.write(job.Rewrite{Log: p.log(), View: res.View, From: rt.found.From}, out)
 		}
 	case job.Rewrite:
 		switch {
-		case step.Swap:
+		case step.Swap: // the new segment is complete
 			rt.write(job.SwapRewrite{Log: p.log()}, out)
 		case !t.spaceOf(p).Allows(true):
 			rt.outOfSpace(at, out)
-		case len(j.Copy.Batches) > 0 && step.CopiedBytes == 0:
+		case len(j.Copy.Batches) > 0 && step.CopiedBytes == 0: // the store has rejected the copy
 			rt.unusable(at, out)
-		case step.From < step.To:
+		case step.From < step.To: // the next step needs a copy of these offsets
 			rt.fetch(step, at, out)
 		default:
 			rt.write(job.Rewrite{Log: p.log()}, out)
@@ -170,7 +191,8 @@ func (rt *repairTurn) written(res job.Result, at Moment, out *Out) {
 	}
 }
 
-// fetch asks the running replicas for a range, starting with the one that helped last.
+// fetch asks the running replicas for a range, one at a time: first the one that helped last, then the ISR,
+// then the others.
 func (rt *repairTurn) fetch(need storage.RepairProgress, at Moment, out *Out) {
 	t, p := rt.repairer.table, rt.partition
 	rt.need, rt.sources = need, nil
@@ -184,6 +206,7 @@ func (rt *repairTurn) fetch(need storage.RepairProgress, at Moment, out *Out) {
 	rt.askNext(at, out)
 }
 
+// askNext requests the needed range from the next replica, or fails the turn if none is left.
 func (rt *repairTurn) askNext(at Moment, out *Out) {
 	if len(rt.sources) == 0 {
 		rt.fail(at, out)
@@ -206,13 +229,16 @@ func (rt *repairTurn) verifyLeader(at Moment, out *Out) {
 func (rt *repairTurn) ask(to metadata.NodeID, req *wire.Repair, at Moment, out *Out) {
 	t := rt.repairer.table
 	t.lastTicket++
-	// The broker epoch tells this process's requests from those of an earlier one.
+	// The id has the broker epoch above a 40-bit counter, so that a reply to an earlier process of this
+	// broker matches no request.
 	req.Node, req.ID, req.Log = t.node.Self, uint64(t.node.Epoch)<<40^uint64(t.lastTicket), rt.partition.log()
 	rt.asked, rt.request, rt.replyBy = to, req, at.Now.Add(rt.damage.timeout)
 	rt.repairer.wakeAt = min(rt.repairer.wakeAt, rt.replyBy)
 	out.Repairs = append(out.Repairs, RepairTo{to, req})
 }
 
+// timedOut handles a request without a reply. A range is requested from the next replica, but only the leader
+// can verify its log.
 func (rt *repairTurn) timedOut(at Moment, out *Out) {
 	assert.Reached("partition: repair request times out")
 	d, req := rt.damage, rt.request
@@ -231,6 +257,7 @@ func (rt *repairTurn) replied(m *wire.Repair, at Moment, out *Out) {
 		return
 	}
 	rt.request, rt.replyBy = nil, clock.Never
+	// corruptToo lists the replicas whose latest reply was that they are damaged.
 	if d.corruptToo = slices.DeleteFunc(d.corruptToo, func(n metadata.NodeID) bool { return n == m.Node }); m.Kind == wire.RepairCorrupt {
 		assert.Reached("partition: source of a repair is corrupt too")
 		d.corruptToo = append(d.corruptToo, m.Node)
@@ -251,7 +278,8 @@ func (rt *repairTurn) replied(m *wire.Repair, at Moment, out *Out) {
 	}
 }
 
-// leaderReplied records how far the leader has verified its log.
+// leaderReplied records how far the leader has verified its log. A RepairVerified says that the log is intact
+// below m.From and ends at m.To. The first reply fixes the end, so that new records do not prolong the check.
 func (rt *repairTurn) leaderReplied(m *wire.Repair, at Moment, out *Out) {
 	t, p, check := rt.repairer.table, rt.partition, &rt.damage.leaderCheck
 	if m.Kind != wire.RepairVerified {
@@ -261,12 +289,14 @@ func (rt *repairTurn) leaderReplied(m *wire.Repair, at Moment, out *Out) {
 	}
 	if t.mayDiscard(p) {
 		assert.Reached("partition: leader verified before a log is discarded")
+		// Fetch again. The leader's response makes the follower discard its log.
 		t.follower.updatePosition(p, at, out)
 	}
 	rt.end(at, out)
 }
 
-// unusable moves on from a source that lacks the range, or has compacted it incompatibly.
+// unusable moves on from a source that lacks the range, or has compacted it incompatibly. If that is the
+// leader, its log is no use for this range but could still replace the whole log.
 func (rt *repairTurn) unusable(at Moment, out *Out) {
 	rt.recopyHelps = rt.recopyHelps || rt.asked == rt.partition.replica.Leader()
 	rt.askNext(at, out)
@@ -297,7 +327,8 @@ func (rt *repairTurn) skipPast(at Moment, out *Out) {
 	rt.end(at, out)
 }
 
-// end releases the turn, after removing the output of an unfinished rewrite.
+// end releases the turn. If a rewrite is unfinished, it first submits a job that removes the output, and done
+// calls end again.
 func (rt *repairTurn) end(at Moment, out *Out) {
 	r := rt.repairer
 	if rt.rewriting && !r.table.maintenance.stopped { // closing the store removes it too

@@ -20,6 +20,8 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 		m.retentionAt = min(m.retentionAt, at.Now.Add(retryDelay))
 		return
 	}
+	// advanceStart submits one job for each partition whose log start offset advances, so the growth of
+	// out.Jobs counts them.
 	jobs := len(out.Jobs)
 	for _, p := range m.table.sorted() {
 		if p.replica.Leads() {
@@ -31,6 +33,7 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 		m.table.Stats.RetentionDeletions += int64(n)
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments", Attrs: []slog.Attr{slog.Int("partitions", n)}})
 	}
+	// If space is short, also look for expired records within the first segments.
 	m.table.expiries.search(at, out)
 }
 

@@ -35,6 +35,8 @@ func (x *partialExpiries) search(at Moment, out *Out) {
 	}
 	for _, p := range t.sorted() {
 		_, deleting := t.deletions.raising[p]
+		// Search only a log that this broker leads, whose log start offset is not already being advanced, and
+		// that has a replica which is short of space: this one or a follower.
 		if !p.replica.Leads() || p.offline != nil || deleting || !t.spaceOf(p).Low() && !x.hasFullFollower(p) {
 			continue
 		}
@@ -64,9 +66,12 @@ func (x *partialExpiries) done(j job.FindExpired, res job.Result, at Moment, out
 	x.outstanding--
 	delete(x.searches, j.Log)
 	p := t.partition(j.Log)
+	// Discard the result if the search was cancelled, or if the partition, its leader epoch or its
+	// configuration has changed since, or may have without this broker's knowledge.
 	if res.Err != nil || p == nil || searchOf(p) != search || !p.replica.Leads() || t.maintenance.stopped || !t.MetadataRecent(at.Now) {
 		return
 	}
+	// res.Next is the first offset that retention must keep.
 	if start := min(res.Next, p.replica.HighWatermark()); start > p.replica.LogStart() {
 		assert.Reached("partition: part of a segment expired")
 		t.deletions.advanceStart(p, start, out)

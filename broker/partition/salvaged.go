@@ -76,6 +76,7 @@ func (p *Partition) resignIfSalvaged(now clock.Instant, out *Out) {
 		d.resignAt = 0
 		return
 	}
+	// The first call only starts the timer.
 	if d.resignAt != 0 && now >= d.resignAt {
 		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.topic.ID, Index: p.index, Epoch: p.replica.PartitionEpoch()})
 	}
@@ -94,6 +95,7 @@ func (p *Partition) resumeAsFollower(got *wire.FetchedPartition, out *Out) bool 
 	return true
 }
 
+// resume returns the partition to service, logs text, and has the store remove the salvage mark.
 func (p *Partition) resume(text string, out *Out) {
 	p.offline, p.extra().damage = nil, nil
 	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text,

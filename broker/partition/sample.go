@@ -56,7 +56,8 @@ func isFailure(code int16) bool {
 	return true
 }
 
-// assigned counts the election or the ISR changes in a partition's next state.
+// assigned counts the election or the ISR changes in a partition's next state, if this broker is its leader.
+// It also updates p.ledISRSize, which is 0 while another broker leads.
 func (c *counters) assigned(p *Partition, next *metadata.Partition, self metadata.NodeID) {
 	before := int64(p.ledISRSize)
 	if p.ledISRSize = 0; next.Leader != self {
@@ -64,7 +65,7 @@ func (c *counters) assigned(p *Partition, next *metadata.Partition, self metadat
 	}
 	p.ledISRSize = int16(len(next.ISR))
 	switch after := int64(len(next.ISR)); {
-	case before > 0:
+	case before > 0: // this broker was already the leader
 		c.replicas.ISRExpands += max(0, after-before)
 		c.replicas.ISRShrinks += max(0, before-after)
 	case next.Recovering:

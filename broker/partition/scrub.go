@@ -26,14 +26,14 @@ const (
 // passes the corruption that it finds to the repairer.
 type scrubber struct {
 	table          *Table
-	bytesPerSecond int64 // 0 turns the scrub off
-	interval       time.Duration
+	bytesPerSecond int64         // 0 turns the scrub off
+	interval       time.Duration // between the starts of two passes; 0 until configure is called
 
 	wakeAt  clock.Instant
 	passAt  clock.Instant // earliest start of the next pass
 	inPass  bool
-	queue   []scrubRange
-	reading *Partition // of the outstanding job, which is for queue[0]
+	queue   []scrubRange // what is left to verify in this pass
+	reading *Partition   // of the outstanding job, which is for queue[0]
 }
 
 // scrubRange is offsets [from, to) of a log.
@@ -42,6 +42,8 @@ type scrubRange struct {
 	from, to record.Offset
 }
 
+// configure applies the settings. The first call schedules the first pass. Later, a longer interval postpones
+// the next pass by the difference. In any case that pass is at most one interval away.
 func (s *scrubber) configure(b metadata.BrokerConfig, now clock.Instant) {
 	rate, interval := b.Int("pawl.scrub.bytes.per.second"), millis(b.Int("pawl.scrub.interval.ms"))
 	if rate == s.bytesPerSecond && interval == s.interval {
@@ -53,6 +55,7 @@ func (s *scrubber) configure(b metadata.BrokerConfig, now clock.Instant) {
 		s.passAt = s.passAt.Add(interval - s.interval)
 	}
 	s.bytesPerSecond, s.interval, s.passAt = rate, interval, min(s.passAt, now.Add(interval))
+	// A pass that is under way continues at once, at the new rate.
 	if s.wakeAt = max(s.passAt, now); s.inPass || len(s.queue) > 0 {
 		s.wakeAt = now
 	}
@@ -71,6 +74,8 @@ func (s *scrubber) wake(at Moment, out *Out) {
 	if !s.inPass && at.Now >= s.passAt {
 		s.startPass(at)
 	}
+	// Drop the ranges that are finished or deleted, or whose log is unavailable. The first other one gets a
+	// step, and stays in the queue.
 	for ; len(s.queue) > 0; s.queue = s.queue[1:] {
 		r := s.queue[0]
 		if p := t.partition(r.log); scrubbable(p) && max(r.from, p.view.Start()) < min(r.to, p.view.End()) {
@@ -95,6 +100,7 @@ func (s *scrubber) startPass(at Moment) {
 	s.inPass, s.passAt = true, at.Now.Add(s.interval)
 	all := s.table.sorted()
 	for i := range all {
+		// The wall clock serves as an arbitrary starting index.
 		p := all[(uint64(at.Wall)+uint64(i))%uint64(len(all))]
 		s.queue = append(s.queue, scrubRange{p.log(), p.view.Start(), p.view.End()})
 	}

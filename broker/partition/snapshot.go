@@ -38,6 +38,8 @@ func (d *directory) Snapshots(at Moment) []storage.Snapshot {
 	return d.takeSnapshots()
 }
 
+// takeSnapshots encodes the changed partitions, sorted by log, and empties d.changed. A partition stays in it
+// for the next checkpoint while a truncation is outstanding or a move holds its jobs back.
 func (d *directory) takeSnapshots() []storage.Snapshot {
 	var out []storage.Snapshot
 	dirty := d.changed
@@ -45,7 +47,7 @@ func (d *directory) takeSnapshots() []storage.Snapshot {
 	for _, p := range dirty {
 		p.dirty = false
 		switch {
-		case d.table.partition(p.log()) != p:
+		case d.table.partition(p.log()) != p: // it was dropped
 		case p.resetting || d.table.mover.holds(p): // its producer state does not match its log
 			p.dirty = true
 			d.changed = append(d.changed, p)
@@ -99,7 +101,8 @@ func encodeSnapshot(committed record.Offset, producers []byte) []byte {
 	return append(out, producers...)
 }
 
-// restore decodes a snapshot into the producer state and the high watermark.
+// restore decodes a snapshot into the producer state and the high watermark. The latter is 0 for an empty
+// snapshot, and for version 1.
 func restore(b []byte, now clock.Instant) (producer.State, record.Offset, error) {
 	switch {
 	case len(b) == 0 || b[0] == snapshotProducers:
