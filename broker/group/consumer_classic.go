@@ -43,7 +43,7 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 	case old.protocolType != consumerProtocolType:
 		return nil, reject("its protocol type is not consumer")
 	case len(old.members) > s.cfg.ConsumerMaxSize:
-		return nil, reject("its metadata is too large to upgrade")
+		return nil, reject("it has more members than group.consumer.max.size")
 	}
 	g := newConsumer(s, old.id)
 	// The records are the classic group's tombstone, the group and target epochs, which both start at the

@@ -24,26 +24,29 @@ type resolvedRegex struct {
 // Kafka: REGEX_BATCH_REFRESH_MIN_INTERVAL_MS.
 const regexRefreshInterval = 10 * time.Second
 
-// compileRegex compiles an RE2 expression so that it matches whole names.
-func compileRegex(regex string) (*regexp.Regexp, error) {
-	if _, err := regexp.Compile(regex); err != nil {
+// topicMatcher returns a function that reports whether an RE2 expression matches a whole topic name.
+// It adds no anchors to the text, because that can make a valid expression invalid, as with `\Qa`.
+func topicMatcher(regex string) (func(string) bool, error) {
+	re, err := regexp.Compile(regex)
+	if err != nil {
 		return nil, fmt.Errorf("%w: `%s`: %w", wire.ErrInvalidRegex, regex, err)
 	}
-	return regexp.MustCompile(`\A(?:` + regex + `)\z`), nil
+	re.Longest()
+	return func(name string) bool { return re.FindString(name) == name }, nil
 }
 
 // resolveRegex matches an expression against every topic, and appends a record if the result
 // has changed. As in Kafka, the whole group shares the result, which has only the topics that
 // the requesting member may describe.
 func (u *memberUpdate) resolveRegex(regex string) error {
-	re, err := compileRegex(regex)
+	matches, err := topicMatcher(regex)
 	if err != nil {
 		return err
 	}
 	u.g.nextRegexRefresh = u.at.Now.Add(regexRefreshInterval)
 	resolved := &resolvedRegex{version: int64(u.s.image.Offset()), timestamp: int64(u.at.Time())}
 	for topic := range u.s.image.Topics() {
-		if re.MatchString(topic.Name) && (u.s.cfg.MayDescribe == nil || u.s.cfg.MayDescribe(*u.client, topic.Name)) {
+		if matches(topic.Name) && (u.s.cfg.MayDescribe == nil || u.s.cfg.MayDescribe(*u.client, topic.Name)) {
 			resolved.topics = append(resolved.topics, topic.Name)
 		}
 	}
