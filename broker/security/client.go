@@ -17,10 +17,11 @@ import (
 // login is the credentials with which a client or node authenticates.
 type login struct{ user, password string }
 
-// Client returns the TLS configuration and SASL mechanism for a Kafka client's properties.
-// Either may be nil, and the caller passes the first to ForHost. It reads the Java client's keys,
-// librdkafka's for passwords and PEM files, and sasl.oauthbearer.token for a literal
-// token. It ignores all others.
+// Client returns the TLS configuration and SASL mechanism for a Kafka client's properties. Either is nil if
+// the protocol does not use it. The caller passes the TLS configuration to ForHost for each connection.
+//
+// Client reads the Java client's keys, librdkafka's keys for passwords and PEM files, and
+// sasl.oauthbearer.token for a literal token. It ignores all others.
 func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
 	s, log := settings{props: props}, slog.New(slog.DiscardHandler)
 	protocol := Protocol(strings.ToUpper(cmp.Or(s.get("security.protocol"), string(Plaintext))))
@@ -32,7 +33,7 @@ func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err er
 		if err != nil {
 			return nil, nil, err
 		}
-		cfg = t.clientConfig("")
+		cfg = t.clientConfig("") // the host is not known yet
 	}
 	if protocol.SASL() {
 		s.mechanism = strings.ToUpper(cmp.Or(s.get("sasl.mechanism"), s.get("sasl.mechanisms")))
@@ -53,7 +54,9 @@ func ClientOptions(props Properties) (options []kgo.Opt, err error) {
 	return options, err
 }
 
-// newClientMechanism returns the client side of s.mechanism, which key has selected.
+// newClientMechanism returns the client side of the SASL mechanism s.mechanism, and its user name and
+// password, which are empty for OAUTHBEARER. key is the setting that selected the mechanism, for error
+// messages.
 func newClientMechanism(s settings, key string, log *slog.Logger) (sasl.Mechanism, login, error) {
 	if err := oneOf(mechanisms...)(s.mechanism); err != nil {
 		return nil, login{}, s.errorf(key, "%w", err)

@@ -9,7 +9,8 @@ import (
 
 const (
 	recordBytes = 16 << 10 // the largest TLS record
-	batchBytes  = 17 * recordBytes
+	// batchBytes is the size of a ciphertext buffer. It fits 16 full records with their headers and tags.
+	batchBytes = 17 * recordBytes
 )
 
 var batches = sync.Pool{New: func() any { return new([batchBytes]byte) }}
@@ -39,6 +40,8 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	return 0, err
 }
 
+// Write collects the records of a large write in a pooled buffer, and sends them with one system call each
+// time the buffer fills. Nothing remains buffered when it returns.
 func (c *tlsConn) Write(p []byte) (int, error) {
 	if len(p) <= recordBytes {
 		return c.Conn.Write(p)
@@ -59,16 +62,17 @@ func (c *tlsConn) Write(p []byte) (int, error) {
 // detects truncation without it.
 func (c *tlsConn) Close() error { return c.socket.Close() }
 
-// batchedSocket buffers ciphertext. It holds pooled buffers only during large transfers.
+// batchedSocket sits between crypto/tls and the socket, and buffers ciphertext. It holds pooled buffers only
+// during large transfers.
 type batchedSocket struct {
 	net.Conn
 
 	// These fields belong to the reader.
-	readAhead bool
-	in        *[batchBytes]byte
-	unread    []byte // within in
+	readAhead bool              // fill a whole buffer, instead of reading only what is asked for
+	in        *[batchBytes]byte // the read-ahead buffer, or nil if it would be empty
+	unread    []byte            // the part of in that Read has not returned yet
 
-	mu  sync.Mutex // the reader writes too: alerts and key updates
+	mu  sync.Mutex // guards out, because crypto/tls also writes alerts and key updates during a Read
 	out []byte     // nil unless writes are being collected
 }
 

@@ -23,11 +23,13 @@ func (n *Node) httpListeners() []*Listener {
 
 func (n *Node) dedicatedController() bool { return n.options.Controller || len(n.Listeners) == 0 }
 
-// HTTPLogins reports which credentials can identify an HTTP client: the passwords or tokens
-// of a SASL listener, and over TLS a client certificate.
+// HTTPLogins reports which credentials can identify an HTTP client: the passwords or tokens of a SASL
+// listener, and over TLS a client certificate.
 //
-// SASL listeners ignore the global ssl.client.auth. A certificate therefore replaces their
-// credentials only if it does on an SSL listener too, or if the HTTP override asks for one.
+// A certificate counts only if the HTTP server's ssl.client.auth asks for one. SASL listeners ignore the
+// global form of that setting, so it must not let a certificate replace their credentials. If there is a SASL
+// listener, a certificate therefore counts only if an SSL listener accepts certificates too, or if the
+// setting has the listener.name.http prefix.
 func (n *Node) HTTPLogins() (sasl, certificate bool) {
 	const key = "ssl.client.auth"
 	props, listeners := n.options.Properties, n.httpListeners()
@@ -60,9 +62,11 @@ func (n *Node) CheckToken(token string) (Identity, error) {
 	})
 }
 
-// loginHTTP tries every SASL mechanism of the listeners that do not also require a certificate. If none
-// admits the client, the error is gate.ErrUnavailable if a mechanism could not decide, the gate's reason if
-// it rejected a valid credential, and otherwise ErrCredentials.
+// loginHTTP calls verify with each SASL mechanism of the listeners that do not also require a certificate,
+// and returns the first identity that is verified and admitted. If there is none, the error is
+// gate.ErrUnavailable if a mechanism could not decide, the gate's reason if it rejected a valid credential,
+// and otherwise ErrCredentials. If a failure named an existing user, ClaimedPrincipal returns it from the
+// error.
 func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, error) {
 	failure, claimed := ErrCredentials, ""
 	for _, l := range n.httpListeners() {
@@ -98,14 +102,16 @@ func (n *Node) AdmitCertificate(principal string) error {
 	return err
 }
 
-// admitHTTP applies the client listeners' gate, which they all share. A dedicated controller
-// cannot tell what the brokers' listeners require, so it applies that of its peer listener.
+// admitHTTP decides whether a verified identity may log in over HTTP. The client listeners all have the same
+// gate, so it applies that of the first. A dedicated controller cannot tell what the brokers' listeners
+// require, so it applies that of its peer listener. An identity that is valid only for a node (NotClient) is
+// rejected.
 func (n *Node) admitHTTP(verified Identity) (Identity, error) {
 	listener := n.Peer.Listener
 	if !n.dedicatedController() {
 		listener = n.Listeners[0]
 	}
-	id, err := listener.admit(verified, 0)
+	id, err := listener.admit(verified, 0) // 0: no limit on the session's lifetime
 	if err == nil && id.NotClient != nil {
 		return Identity{}, &loginError{id.Principal, id.NotClient}
 	}

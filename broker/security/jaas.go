@@ -28,12 +28,17 @@ func moduleClass(mechanism string) string {
 	return kafkaPackage + "scram.ScramLoginModule"
 }
 
-// jaasOptions returns the options of the mechanism's login module, if there is one.
+// jaasOptions returns the options of the login module for s.mechanism, or nil if there is none. s.listener is
+// empty for a client, which reads only sasl.jaas.config. A listener takes its modules from the first of these
+// that exists:
+//   - sasl.jaas.config with the prefix of the listener and the mechanism;
+//   - the listener's section of the JAAS file;
+//   - sasl.jaas.config without the mechanism's prefix. Kafka's brokers ignore that form, but would not start
+//     in this case.
 func (s settings) jaasOptions() (Properties, error) {
 	key := "sasl.jaas.config"
 	modules, err := parseJAAS(s.get(key))
-	// Kafka's brokers ignore an entry without the mechanism's prefix. It applies here only
-	// if no file has a section for the listener, in which case Kafka would not start.
+	// The file's section replaces the modules parsed above, unless they had the mechanism's prefix.
 	if path := s.get(JAASFileKey); path != "" && s.listener != "" && s.get(s.scoped(key)) == "" {
 		if section, found, fileErr := readJAASFile(path, s.listener); found || fileErr != nil {
 			key, modules, err = JAASFileKey, section, fileErr
@@ -48,6 +53,7 @@ func (s settings) jaasOptions() (Properties, error) {
 		case m.class == class && options == nil:
 			options = m.options
 		// Reject a repeated module, a custom one, and another mechanism's under this mechanism's prefix.
+		// Other modules of Kafka are skipped, because a shared section has one for each mechanism.
 		case m.class == class, !strings.HasPrefix(m.class, kafkaPackage), s.listener != "" && s.effective(key) == s.scoped(key):
 			return nil, s.errorf(key, "%s needs exactly one %s; pawl loads no other login modules", s.mechanism, class)
 		}
@@ -61,7 +67,7 @@ func (s settings) jaasOptions() (Properties, error) {
 // systemProperty matches what Java expands in the values of a JAAS file.
 var systemProperty = regexp.MustCompile(`\$\{(?:[^{}][^}]*)?\}`)
 
-// readJAASFile returns the section that applies to a listener.
+// readJAASFile returns the section that applies to a listener: LISTENER.KafkaServer, or else KafkaServer.
 func readJAASFile(path, listener string) (section []loginModule, found bool, err error) {
 	text, err := readFile(path)
 	if err != nil {
@@ -105,6 +111,8 @@ func parseJAASFile(text string) (map[string][]loginModule, error) {
 }
 
 var (
+	// jaasSpace matches white space and comments. jaasToken matches a quoted string, a punctuation mark or a
+	// bare word. jaasEscape matches a backslash with an octal number or any one character.
 	jaasSpace  = regexp.MustCompile(`^(?s:\s|//[^\n]*|/\*.*?\*/)*`)
 	jaasToken  = regexp.MustCompile(`^(?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[=;{}]|[^\s=;{}"']+)`)
 	jaasEscape = regexp.MustCompile(`(?s)\\(?:[0-3][0-7]{0,2}|[4-7][0-7]?|.)`)
@@ -121,11 +129,12 @@ func unescapeJAAS(escape string) string {
 	return escape[1:]
 }
 
-// jaasParser reports positions rather than text, which may be a password.
+// jaasParser is a recursive descent parser. After the first error it sees no more tokens, so its loops end
+// and the caller checks err once. Errors report positions rather than text, which may be a password.
 type jaasParser struct {
 	text  string
-	at    int
-	token string // empty at the end and after an error
+	at    int    // the offset of token in text
+	token string // the current token; empty at the end and after an error
 	err   error
 }
 
@@ -159,6 +168,7 @@ func (p *jaasParser) expect(token string) {
 	p.next()
 }
 
+// word consumes a bare word or a quoted string, and returns it unquoted. what describes it for an error.
 func (p *jaasParser) word(what string) string {
 	word := p.token
 	switch {
@@ -171,6 +181,8 @@ func (p *jaasParser) word(what string) string {
 	return word
 }
 
+// modules parses entries up to the token end, which it does not consume. The control flag of an entry is
+// checked and then ignored.
 func (p *jaasParser) modules(end string) (modules []loginModule) {
 	for p.token != end && p.token != "" {
 		m := loginModule{p.word("a login module"), Properties{}}

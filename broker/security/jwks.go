@@ -19,17 +19,17 @@ import (
 // keys stay in use.
 type keySet struct {
 	source *endpoint
-	maxAge time.Duration
+	maxAge time.Duration // after which the keys are fetched again
 	log    *slog.Logger
 
 	keys               atomic.Pointer[[]jose.JSONWebKey]
-	mu                 sync.Mutex // held during a fetch
-	attempted, fetched time.Time
-	failed             bool // the latest attempt
+	mu                 sync.Mutex // held during a fetch; guards the fields below
+	attempted, fetched time.Time  // when the latest fetch ended, and the latest successful one
+	failed             bool       // the latest fetch failed
 }
 
-// newKeySet reads a file at once. It contacts a server only on first use, so that a node
-// can start while the provider is down.
+// newKeySet returns the key set at the configured URL. It reads a file at once, but contacts a server only on
+// first use, so that a node can start while the provider is down.
 func newKeySet(s settings, options Properties, log *slog.Logger) (*keySet, error) {
 	const key = "sasl.oauthbearer.jwks.endpoint.url"
 	source, err := newEndpoint(s, key, options, log)
@@ -57,6 +57,8 @@ func (k *keySet) find(id string) ([]jose.JSONWebKey, error) {
 		return found, nil
 	}
 	defer k.mu.Unlock()
+	// Fetch at most once per reloadInterval, so that tokens with unknown key ids cannot flood the provider.
+	// The cache is read again, because another caller may have fetched while this one waited.
 	if time.Since(k.attempted) >= reloadInterval && (len(k.cached(id)) == 0 || time.Since(k.fetched) >= k.maxAge) {
 		err := k.fetch()
 		if k.attempted, k.failed = time.Now(), err != nil; k.failed {
@@ -79,6 +81,7 @@ func (k *keySet) cached(id string) (found []jose.JSONWebKey) {
 	return found
 }
 
+// fetch reads the key set and replaces the cached keys with its public signing keys.
 func (k *keySet) fetch() error {
 	data, err := k.source.read(context.Background(), nil, login{})
 	if err != nil {

@@ -19,8 +19,8 @@ type Key struct {
 	// selects what pawl does anyway.
 	Doc string
 
-	check  func(value string) error
-	global bool // it has no listener.name form
+	check  func(value string) error // validates a value; nil accepts any
+	global bool                     // it has no listener.name form
 }
 
 const kafkaPackage = "org.apache.kafka.common.security."
@@ -78,6 +78,8 @@ var keys = []Key{
 	{Name: "ssl.truststore.password", Doc: "Password of a JKS or PKCS12 trust store."},
 	{Name: "ssl.truststore.type", Default: "JKS", check: oneOf("JKS", "PKCS12", "PEM"), Doc: "As `ssl.keystore.type`."},
 
+	// The keys below have no Doc and no effect. They are accepted so that a Kafka configuration loads, and
+	// their checks reject values that ask for behaviour that pawl lacks.
 	{Name: "principal.builder.class", check: builtIn("authenticator.DefaultKafkaPrincipalBuilder")},
 	{Name: "sasl.client.callback.handler.class", check: noClasses}, {Name: "sasl.login.class", check: noClasses}, {Name: "ssl.provider", check: noClasses},
 	{Name: "sasl.kerberos.kinit.cmd"}, {Name: "sasl.kerberos.min.time.before.relogin"},
@@ -122,7 +124,8 @@ func findKey(name string) (Key, bool) {
 	return keys[i], true
 }
 
-// Owns reports whether a key is a security setting, which New either applies or rejects.
+// Owns reports whether a key is a security setting, which New either applies or rejects. That includes all
+// keys with a listener's prefix, except two that only tune networking.
 func Owns(key string) bool {
 	_, known := findKey(key)
 	return known || strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.") ||
@@ -167,7 +170,11 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 	if slices.Contains(limitKeys, base) {
 		k, known = Key{check: between(1, math.MaxInt32)}, true
 	}
+	// perMechanism is whether the key may have a mechanism's prefix. A key with a Name and no Doc is one that
+	// pawl accepts and ignores.
 	perMechanism := base == "connections.max.reauth.ms" || base == "sasl.jaas.config" || strings.HasPrefix(base, "sasl.oauthbearer.") || k.Doc == "" && k.Name != ""
+	// First check the key and the value. The cases that return nil ask for no protection, and so skip the
+	// check for an effect below.
 	switch {
 	case value == "":
 		return nil
@@ -183,11 +190,12 @@ func checkKey(props Properties, key string, inUse map[string]Protocol) error {
 		return k.check(value)
 	case value == "GSSAPI", key == "sasl.server.max.receive.size" && value == "524288": // Kafka's defaults
 		return nil
-	case k.Doc == "" && k.Name != "", strings.EqualFold(value, k.Default):
+	case k.Doc == "" && k.Name != "", strings.EqualFold(value, k.Default): // ignored, or pawl's default
 		return nil
 	case listener != "" && !knownListener(props, strings.ToUpper(listener), base, inUse):
 		return fmt.Errorf("there is no listener %s with this setting; the prefix takes a listener's name, not its protocol", strings.ToUpper(listener))
 	}
+	// candidates are the protocols of the listeners that the key applies to: all, or the one in its prefix.
 	candidates, subject := slices.Collect(maps.Values(inUse)), "no listener uses"
 	if name := strings.ToUpper(listener); name != "" {
 		protocol, ok := inUse[name]

@@ -19,18 +19,19 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// store is the content of a key store or trust store.
+// store decodes a key store or trust store. The caller sets the first group of fields, and decode fills in
+// keys and certs.
 type store struct {
-	password, keyPassword string
-	wantKeys              bool
-	path                  string // for advice; empty for inline text
+	password, keyPassword string // of the store and of its private key
+	wantKeys              bool   // it is read as a key store, not as a trust store
+	path                  string // for the commands that errors suggest; empty for inline text
 
 	keys  []any
 	certs []*x509.Certificate
 }
 
-// decode detects the format by content, because Java's tools write PKCS12 to files
-// that configurations call JKS.
+// decode reads a PEM, PKCS12 or JKS store. It detects the format by content, because Java's tools write
+// PKCS12 to files that configurations call JKS.
 func (s *store) decode(data []byte) (err error) {
 	defer func() {
 		if recover() != nil { // block ciphers panic on truncated input
@@ -63,7 +64,8 @@ func (s *store) shellPath(suffix string) string {
 	return "'" + strings.ReplaceAll(cmp.Or(s.path, "FILE")+suffix, "'", `'\''`) + "'"
 }
 
-// convertStore adds to err the command that writes a binary store in a form that pawl reads.
+// convertStore converts nothing itself. It adds to err the keytool command, ending in options, that writes a
+// binary store in a form that pawl reads.
 func (s *store) convertStore(err error, options string) error {
 	return fmt.Errorf("%w; convert it, with the same passwords: keytool -importkeystore -srckeystore %s -destkeystore %s -deststoretype JKS%s",
 		err, s.shellPath(""), s.shellPath(".new"), options)
@@ -79,7 +81,7 @@ var pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END [
 
 func (s *store) decodePEM(text string) error {
 	blocks := pemBlock.FindAllStringSubmatch(text, -1)
-	if strings.Contains(text, "Proc-Type: 4,ENCRYPTED") {
+	if strings.Contains(text, "Proc-Type: 4,ENCRYPTED") { // OpenSSL's legacy encryption of a key
 		return s.convertKey()
 	}
 	if len(blocks) != strings.Count(text, "-----BEGIN ") {
@@ -109,6 +111,7 @@ func (s *store) addCertificate(der []byte) error {
 
 var errKeyPassword = errors.New("cannot decrypt the private key; check ssl.key.password")
 
+// addKey parses a private key and adds it to the store. kind is the type of its PEM block.
 func (s *store) addKey(kind string, der []byte) (err error) {
 	var key any
 	switch kind {
@@ -117,6 +120,8 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 	case "EC PRIVATE KEY":
 		key, err = x509.ParseECPrivateKey(der)
 	case "ENCRYPTED PRIVATE KEY":
+		// Package pkcs8 decrypts only PBES2. decryptKey also knows the older PKCS12 schemes, and tells a
+		// wrong password from an unsupported scheme.
 		if key, err = pkcs8.ParsePKCS8PrivateKey(der, []byte(s.keyPassword)); err == nil {
 			break
 		}
@@ -132,14 +137,19 @@ func (s *store) addKey(kind string, der []byte) (err error) {
 	return err
 }
 
+// decodePKCS12 reads a PKCS12 store. The library needs a MAC, and one password for both the store and its
+// key, while Java needs neither. If the library fails for such a reason, reseal rewrites the store in memory
+// with the key decrypted and a new MAC, for a second attempt.
 func (s *store) decodePKCS12(data []byte) error {
 	err := s.decodeSealed(data)
 	if err != nil && !errors.Is(err, pkcs12.ErrIncorrectPassword) && !errors.As(err, new(pkcs12.NotImplementedError)) {
-		// The MAC is valid or absent, and the key may have its own password.
+		// The library has not rejected the MAC, so it is valid or absent, and reseal may replace it.
 		if data, err = reseal(data, s.password, cmp.Or(s.keyPassword, s.password)); err == nil {
 			err = s.decodeSealed(data)
 		}
 	}
+	// Report a wrong password as such, and suggest a conversion for any other failure. That includes a trust
+	// store with a key that cannot be decrypted, since a trust store should need no key password.
 	switch {
 	case errors.Is(err, pkcs12.ErrDecryption):
 		return pkcs12.ErrIncorrectPassword
@@ -149,7 +159,8 @@ func (s *store) decodePKCS12(data []byte) error {
 	return s.convertStore(fmt.Errorf("the PKCS12 store is corrupt or has an unsupported form: %w", err), "")
 }
 
-// decodeSealed reads a PKCS12 store that has one password for everything.
+// decodeSealed reads a PKCS12 store that has a MAC and one password for everything. The store holds either
+// only trusted certificates, or one key with its certificates.
 func (s *store) decodeSealed(data []byte) (err error) {
 	if s.certs, err = pkcs12.DecodeTrustStore(data, s.password); err == nil {
 		return nil
@@ -159,7 +170,9 @@ func (s *store) decodeSealed(data []byte) (err error) {
 	if err != nil || s.wantKeys {
 		return err
 	}
-	// A key's issuers are trusted only if they have entries of their own.
+	// A store with a key is being used as a trust store. As in Java, the key's certificate (chain[0]) is
+	// trusted, but its issuers only if they have entries of their own. Such an entry is a second copy in
+	// certs, which survives because the comparison is by pointer.
 	_, chain, err := s.keyPair()
 	s.certs = slices.DeleteFunc(s.certs, func(c *x509.Certificate) bool { return slices.Index(chain, c) > 0 })
 	return err
@@ -186,6 +199,7 @@ func (s *store) decodeJKS(data []byte) error {
 			}
 			continue
 		}
+		// The entry is a private key with its chain. A trust store takes only the key's certificate from it.
 		chain, err := jks.GetPrivateKeyEntryCertificateChain(alias)
 		if errs = append(errs, err); s.wantKeys {
 			entry, err := jks.GetPrivateKeyEntry(alias, []byte(cmp.Or(s.keyPassword, s.password)))
@@ -206,12 +220,13 @@ func (s *store) decodeJKS(data []byte) error {
 	return cmp.Or(errs...)
 }
 
-// keyPair returns the private key with its chain. A store may hold the certificates
-// in any order, and unrelated ones.
+// keyPair returns the store's only private key with its chain, and the same chain in parsed form, leaf first.
+// A store may hold the certificates in any order, and unrelated ones.
 func (s *store) keyPair() (pair *tls.Certificate, chain []*x509.Certificate, err error) {
 	if len(s.keys) != 1 {
 		return nil, nil, fmt.Errorf("the store has %d private keys, want one", len(s.keys))
 	}
+	// The leaf is the certificate that has the key's public key.
 	signer, ok := s.keys[0].(crypto.Signer)
 	i := slices.IndexFunc(s.certs, func(c *x509.Certificate) bool {
 		public, known := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
@@ -221,6 +236,8 @@ func (s *store) keyPair() (pair *tls.Certificate, chain []*x509.Certificate, err
 		return nil, nil, errors.New("no certificate matches the private key")
 	}
 	pair = &tls.Certificate{PrivateKey: signer, Leaf: s.certs[i]}
+	// Follow the issuers as far as the store has them. No certificate is used twice, so a self-signed root
+	// ends the chain.
 	for i >= 0 {
 		last := s.certs[i]
 		chain, pair.Certificate = append(chain, last), append(pair.Certificate, last.Raw)

@@ -26,8 +26,8 @@ func (p Protocol) TLS() bool { return p == "SSL" || p == "SASL_SSL" }
 // SASL reports whether connections authenticate by SASL.
 func (p Protocol) SASL() bool { return p == "SASL_PLAINTEXT" || p == "SASL_SSL" }
 
-// Protocol returns a listener's entry in listener.security.protocol.map, or else its
-// name, and whether that is a protocol.
+// Protocol returns a listener's protocol: its entry in listener.security.protocol.map, or else its name. It
+// reports false if that is not a valid protocol.
 func (p Properties) Protocol(listener string) (Protocol, bool) {
 	protocol := listener
 	for _, pair := range splitList(p["listener.security.protocol.map"], ",") {
@@ -48,17 +48,20 @@ const (
 
 var mechanisms = []string{plainMechanism, scram256Mechanism, scram512Mechanism, oauthMechanism}
 
-// Listener is the security configuration of one listener.
+// Listener is the security configuration of one listener: a client listener, or the peer listener, to which
+// other nodes connect.
 type Listener struct {
 	Name       string
 	Protocol   Protocol
-	Mechanisms []string
-	// AllowPlaintext is set on the peer listener while a cluster is being secured.
+	Mechanisms []string // the enabled SASL mechanisms
+	// AllowPlaintext admits plaintext connections besides secure ones. It is set on the peer listener while a
+	// running cluster is being secured (pawl.peer.security.mode).
 	AllowPlaintext bool
 	// PlaintextFrom, if set, reports whether a node at an IP address may use plaintext. It may block.
 	PlaintextFrom func(ip string) bool
 
-	// These limits apply to connections that have not authenticated.
+	// These limits apply to connections that have not authenticated: the time that they have to do so, their
+	// number, and the size of their requests.
 	Timeout                   time.Duration
 	MaxPending, MaxFrameBytes int
 	// CheckPeer is set on a peer listener that authenticates. It rejects a principal that
@@ -68,9 +71,9 @@ type Listener struct {
 	MaxConnections, ConnectionsPerSecond int
 
 	settings  settings
-	tls       *TLS
-	verifiers map[string]verifier
-	gate      gate.Gate
+	tls       *TLS                // nil without TLS
+	verifiers map[string]verifier // the server side of each SASL mechanism, by name
+	gate      gate.Gate           // decides whether a verified principal may log in
 }
 
 func newListener(s settings, protocol Protocol) *Listener {
@@ -95,8 +98,8 @@ func newClientListener(s settings, protocol Protocol, o Options) (l *Listener, e
 	return l, err
 }
 
-// clientAuth returns ssl.client.auth, of which only the listener's own form applies
-// together with SASL (KIP-684).
+// clientAuth returns the value of ssl.client.auth that applies. A SASL listener ignores the global setting,
+// and honours only the form with its listener.name prefix (KIP-684).
 func (l *Listener) clientAuth(log *slog.Logger) string {
 	const key = "ssl.client.auth"
 	value := l.settings.get(key)
@@ -159,7 +162,8 @@ type Accepted struct {
 	ServerName string // the host name that the client used, if any
 }
 
-// Handshake runs the server side of TLS. The caller limits its time by closing raw.
+// Handshake runs the server side of TLS. Unless SASL follows, it also derives the principal from the client's
+// certificate and has the gate admit it. The caller limits its time by closing raw.
 func (l *Listener) Handshake(raw net.Conn) (a Accepted, err error) {
 	conn, err := handshake(context.Background(), raw, tls.Server, l.tls.ServerConfig())
 	if err != nil {
@@ -170,7 +174,7 @@ func (l *Listener) Handshake(raw net.Conn) (a Accepted, err error) {
 		return a, nil
 	}
 	if a.Principal, err = l.tls.Principal(state); err == nil {
-		_, err = l.admit(Identity{Principal: a.Principal}, 0)
+		_, err = l.admit(Identity{Principal: a.Principal}, 0) // 0: no limit on the session's lifetime
 	}
 	return a, err
 }

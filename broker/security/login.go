@@ -15,7 +15,8 @@ var ErrCredentials = errors.New("invalid credentials")
 type Identity struct {
 	Principal string    // such as "User:alice"
 	Expires   time.Time // zero for never
-	// NotClient, if set, is why the identity is valid only for a node of the cluster.
+	// NotClient, if set, restricts the identity to connections between nodes. It is the error that a client
+	// gets.
 	NotClient error
 	// Provisional is set if a node was admitted by a credential that may be out of date. Unlike other
 	// nodes, it must log in again at Expires.
@@ -56,8 +57,8 @@ type loginError struct {
 
 func (e *loginError) Unwrap() error { return e.error }
 
-// failedLogin names the user only if it exists: any other name may be a password that was
-// typed into the wrong field.
+// failedLogin returns err, with the user's principal attached for ClaimedPrincipal if the user exists. Any
+// other name may be a password that was typed into the wrong field, and must not be logged.
 func failedLogin(user string, exists bool, err error) error {
 	if !exists {
 		return err
@@ -78,6 +79,7 @@ func ClaimedPrincipal(err error) string {
 func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 	now, login := time.Now(), gate.Login{Principal: id.Principal, Stale: id.stale, NodePassword: id.nodePassword}
 	if !id.Expires.IsZero() {
+		// A lifetime of zero would mean never, so a credential that has just expired gets the shortest one.
 		login.Lifetime = max(id.Expires.Sub(now), time.Nanosecond)
 	}
 	session, err := l.gate.Admit(login, limit)
@@ -90,9 +92,10 @@ func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 	return id, nil
 }
 
-// Begin starts an authentication by one of the Mechanisms. In a re-authentication previous
-// is the principal so far. The identity expires when the session does, and a failure
-// returns only after connection.failed.authentication.delay.ms.
+// Begin starts an authentication by mechanism, which must be one of l.Mechanisms. previous is the
+// connection's principal in a re-authentication, and otherwise empty. The identity expires when the session
+// does. A failure returns only after connection.failed.authentication.delay.ms, counted from the arrival of
+// the message, so that the time does not reveal its cause.
 func (l *Listener) Begin(mechanism, previous string) Exchange {
 	exchange, s := l.verifiers[mechanism].begin(), l.settings.withMechanism(mechanism)
 	return func(message []byte) ([]byte, Identity, error) {
@@ -100,7 +103,7 @@ func (l *Listener) Begin(mechanism, previous string) Exchange {
 		challenge, id, err := exchange(message)
 		switch {
 		case err != nil:
-		case id.Principal == "":
+		case id.Principal == "": // the exchange needs another message
 			return challenge, id, nil
 		case previous != "" && id.Principal != previous:
 			err = fmt.Errorf("%s cannot re-authenticate as %s", previous, id.Principal)

@@ -17,15 +17,15 @@ import (
 // Options describe the node that is to be secured.
 type Options struct {
 	Properties Properties
-	Listeners  []string // the names of the client listeners, in upper case
-	Clustered  bool     // the node has a peer listener
-	SCRAM      SCRAMStore
+	Listeners  []string   // the names of the client listeners, in upper case
+	Clustered  bool       // the node has a peer listener, to which other nodes connect
+	SCRAM      SCRAMStore // the users' credentials from the metadata log
 	Log        *slog.Logger
 	// DeniesByDefault is set if a principal without ACLs has no permissions. Only then may
 	// principals other than those of nodes authenticate on the peer listener, as clients.
 	DeniesByDefault bool
 	SuperUsers      []string
-	// CaughtUp reports whether SCRAM has the cluster's current credentials. Nil means always.
+	// CaughtUp reports whether the SCRAM store has the cluster's current credentials. Nil means always.
 	CaughtUp func() bool
 	// BrokerOnly and Controller are set if process.roles is only that role.
 	BrokerOnly, Controller bool
@@ -48,12 +48,15 @@ const httpListener = "HTTP"
 // An error about a setting is a *KeyError.
 func New(o Options) (*Node, error) {
 	o.Properties = maps.Clone(o.Properties)
-	maps.DeleteFunc(o.Properties, func(key, value string) bool { // an empty value selects the default
+	// An empty value selects the default, except for hostCheckKey, where it turns the check off.
+	maps.DeleteFunc(o.Properties, func(key, value string) bool {
 		_, _, base := splitKey(key)
 		k, _ := findKey(base)
 		return strings.TrimSpace(value) == "" && k.Default != "" && base != hostCheckKey
 	})
 	s, n := settings{props: o.Properties}, &Node{options: o}
+	// These are the names of Kafka's controller listener (the first listed, by default CONTROLLER) and
+	// inter-broker listener.
 	controller := strings.ToUpper(append(s.list("controller.listener.names"), "CONTROLLER")[0])
 	interBroker := strings.ToUpper(cmp.Or(s.get("inter.broker.listener.name"), s.get("security.inter.broker.protocol")))
 	inUse, err := protocolsInUse(s, o.Listeners, controller, interBroker)
@@ -67,14 +70,19 @@ func New(o Options) (*Node, error) {
 		}
 		n.Listeners = append(n.Listeners, l)
 	}
+	// The peer listener does the work of both, and takes the settings of the more secure one, name.
 	name, mechanismKey := peerListenerOf(controller, interBroker, inUse)
 	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
 		return nil, err
 	}
+	// If that is the inter-broker listener and the controller listener is explicitly PLAINTEXT, dedicated
+	// controllers may have to be reached in plaintext.
 	declared, _ := o.Properties.Protocol(controller)
 	if err := n.Peer.configurePlaintextControllers(s, name != controller && declared == Plaintext, o); err != nil {
 		return nil, err
 	}
+	// A cluster that authenticates clients and enforces ACLs must not get a plaintext peer listener by
+	// default.
 	if _, explicit := o.Properties.Protocol(name); !explicit && o.Clustered && n.Authenticates() && s.get("authorizer.class.name") != "" {
 		return nil, s.errorf("listener.security.protocol.map", "an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
 	}
@@ -85,7 +93,7 @@ func New(o Options) (*Node, error) {
 }
 
 // protocolsInUse validates listener.security.protocol.map and returns the protocol of each client listener
-// and of the inter-broker, controller and HTTP listeners.
+// and of the inter-broker, controller and HTTP listeners, by name.
 func protocolsInUse(s settings, clients []string, controller, interBroker string) (map[string]Protocol, error) {
 	const mapKey, interBrokerKey = "listener.security.protocol.map", "security.inter.broker.protocol"
 	mapped, secure := map[string]bool{}, false
@@ -103,8 +111,10 @@ func protocolsInUse(s settings, clients []string, controller, interBroker string
 	}
 	for i, name := range slices.Concat(clients, []string{interBroker, controller}) {
 		protocol, ok := s.props.Protocol(name)
-		// An unmapped inter-broker or controller listener defaults to PLAINTEXT. If another listener
-		// is secure that is an error, so that a misspelled name cannot leave the peer listener open.
+		// A client listener must have a protocol. The inter-broker and controller listeners default to
+		// PLAINTEXT, unless an earlier listener in this loop is secure: a misspelled name must not leave the
+		// peer listener open. A controller listener that no setting names (implicit) cannot be misspelled,
+		// and always gets the default.
 		implicit := name == controller && s.get("controller.listener.names") == ""
 		if !ok && (i < len(clients) || secure && !implicit) {
 			return nil, s.errorf(mapKey, "listener %s has no protocol", name)

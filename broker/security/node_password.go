@@ -23,7 +23,8 @@ const previousPasswordOption = "previous_password"
 
 const rotationAdvice = "to change the nodes' password, keep the old one as " + previousPasswordOption + " until all have the new one (docs/security.md)"
 
-// nodeLogin is the user name and passwords in a node's own JAAS entry.
+// nodeLogin is the SASL mechanism, user name and passwords in a node's own JAAS entry. With OAUTHBEARER it
+// has no user and no passwords.
 type nodeLogin struct {
 	mechanism, user string
 	passwords       []string // the current one, then the previous one if there is one
@@ -40,15 +41,17 @@ func (l nodeLogin) passwordsOf(user string) []string {
 // password or the previous one, so a failure makes the next connection use the other.
 type nodeCredentials struct {
 	login      nodeLogin
-	mechanisms []sasl.Mechanism // one for each password, or that of the token
+	mechanisms []sasl.Mechanism // one for each of login.passwords, or a single one for OAUTHBEARER
 
 	mu   sync.Mutex
-	next map[string]int // the mechanism to use by remote address, if it is not the first
+	next map[string]int // by remote address, the index in mechanisms for the next login; 0 if absent
 }
 
 // maxRotatingPeers bounds nodeCredentials.next.
 const maxRotatingPeers = 4096
 
+// newNodeCredentials reads the node's login from its JAAS entry. mechanismKey is the setting that selected
+// s.mechanism, for error messages.
 func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nodeCredentials, error) {
 	current, self, err := newClientMechanism(s, mechanismKey, log)
 	if err != nil {
@@ -59,6 +62,7 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 		c.login.passwords = []string{self.password}
 	}
 	options, _ := s.jaasOptions() // parsed above
+	// Reject a misspelling of previous_password, which would otherwise be ignored.
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		if name != previousPasswordOption && strings.HasPrefix(strings.ToLower(name), "previous") {
 			return nil, s.errorf(s.scoped("sasl.jaas.config"), "unknown option %s; want %s", name, previousPasswordOption)
@@ -71,6 +75,7 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 	case self.user == "" || password == "":
 		return nil, s.errorf(s.scoped("sasl.jaas.config"), "%s needs PLAIN or SCRAM, and must not be empty", previousPasswordOption)
 	}
+	// Build a second mechanism with the previous password. sasl.password overrides the JAAS entry.
 	s.props = maps.Clone(s.props)
 	s.props["sasl.password"] = password
 	previous, _, err := newClientMechanism(s, mechanismKey, log)
@@ -79,6 +84,8 @@ func newNodeCredentials(s settings, mechanismKey string, log *slog.Logger) (*nod
 	return c, err
 }
 
+// authenticate logs in on a new connection to another node. After any failure with a password, the next
+// connection to that address uses the other password, if there is one.
 func (c *nodeCredentials) authenticate(ctx context.Context, conn net.Conn, host string) error {
 	addr := conn.RemoteAddr().String()
 	c.mu.Lock()
@@ -113,7 +120,8 @@ const (
 	PasswordOutdated
 )
 
-// PasswordState compares the password with which this node connects to the stored one.
+// PasswordState compares the password with which this node connects to the SCRAM credential that the metadata
+// log has for the same user.
 func (p *Peer) PasswordState() PasswordState {
 	if p.credentials == nil {
 		return PasswordNotStored
@@ -126,6 +134,7 @@ func (p *Peer) PasswordState() PasswordState {
 	if !ok {
 		return PasswordNotStored
 	}
+	// own[0] is the node's current password, hashed with the salt of the stored credential.
 	if own := v.nodeCredentials(stored); len(own) > 0 && slices.Equal(own[0].StoredKey, stored.StoredKey) {
 		return PasswordCurrent
 	}

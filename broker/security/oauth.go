@@ -22,10 +22,10 @@ var tokenAlgorithms = []jose.SignatureAlgorithm{
 //
 // Source: RFC 7628, KIP-255, KIP-768.
 type tokenVerifier struct {
-	keys      *keySet
-	expected  jwt.Expected
-	skew      time.Duration
-	userClaim string
+	keys      *keySet       // the identity provider's signing keys
+	expected  jwt.Expected  // the required issuer and audiences
+	skew      time.Duration // the tolerated difference between clocks
+	userClaim string        // the claim that holds the user name
 }
 
 func newTokenVerifier(s settings, options Properties, log *slog.Logger) (*tokenVerifier, error) {
@@ -46,6 +46,8 @@ func newTokenVerifier(s settings, options Properties, log *slog.Logger) (*tokenV
 	}, nil
 }
 
+// verify checks a token's signature, times, issuer and audience, and returns the identity of its user.
+// authorizationID must be empty or name that user.
 func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 	token, err := jwt.ParseSigned(text, tokenAlgorithms)
 	if err != nil {
@@ -58,11 +60,13 @@ func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
+	// token.Claims verifies the signature with a key. If that succeeds, it also fills in claims and all.
 	if !slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool {
 		return (k.Algorithm == "" || k.Algorithm == header.Algorithm) && token.Claims(k.Key, &claims, &all) == nil
 	}) {
 		return Identity{}, errors.New("no key of the key set verifies the token")
 	}
+	// The signature is valid, so from here on errors may name the user (failedLogin).
 	user, _ := all[v.userClaim].(string)
 	if claims.Expiry == nil {
 		return Identity{}, failedLogin(user, user != "", errors.New("the token has no expiry"))
@@ -74,6 +78,8 @@ func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 	if err != nil {
 		return Identity{}, fmt.Errorf("claim %s: %w", v.userClaim, err)
 	}
+	// The session ends when the token expires. A token that was accepted only thanks to the tolerated skew
+	// lasts until that has passed too.
 	if id.Expires = claims.Expiry.Time(); time.Now().After(id.Expires) {
 		id.Expires = id.Expires.Add(v.skew)
 	}
@@ -81,12 +87,14 @@ func (v *tokenVerifier) verify(text, authorizationID string) (Identity, error) {
 }
 
 var (
+	// bearerMessage matches the client's initial response (RFC 7628, section 3.1). Group 1 is the optional
+	// authorization id, whose escapes saslName resolves, and group 2 is the token.
 	bearerMessage = regexp.MustCompile(`^[ny],(?:a=([^,]*))?,\x01(?:[^\x01]+\x01)*?auth=(?i:bearer) +([^\x01]+)\x01(?:[^\x01]+\x01)*\x01$`)
 	saslName      = strings.NewReplacer("=2C", ",", "=3D", "=")
 )
 
-// begin fails at once for an invalid token, without the error challenge of RFC 7628,
-// so that every client reports SASL_AUTHENTICATION_FAILED.
+// begin returns an exchange of a single message. It fails at once for an invalid token, without the error
+// challenge of RFC 7628, so that every client reports SASL_AUTHENTICATION_FAILED.
 func (v *tokenVerifier) begin() Exchange {
 	return func(message []byte) ([]byte, Identity, error) {
 		m := bearerMessage.FindSubmatch(message)

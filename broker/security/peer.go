@@ -25,18 +25,21 @@ import (
 
 // Peer is the security of the connections between nodes, in both directions.
 type Peer struct {
-	Listener *Listener
+	Listener *Listener // for inbound connections; outbound ones use the same settings
 
-	dialPlaintext bool
+	dialPlaintext bool             // outbound connections are plaintext, whatever the listener's protocol
 	credentials   *nodeCredentials // nil without SASL
 
-	plaintextControllerListener bool
-	plaintextAddrs              []string // see UsePlaintextWith
-	plaintextSources            []netip.Prefix
+	// These fields exempt dedicated controllers from the listener's security; see plaintext_controllers.go.
+	plaintextControllerListener bool           // the configuration allows for such controllers
+	plaintextAddrs              []string       // their host:port addresses
+	plaintextSources            []netip.Prefix // other addresses from which they may connect
 }
 
-// peerListenerOf chooses the listener whose settings protect peer connections. These carry
-// the traffic of Kafka's controller and inter-broker listeners, so the stronger one applies.
+// peerListenerOf chooses the listener whose settings protect peer connections, and returns its name and the
+// key of its SASL mechanism. Peer connections carry the traffic of Kafka's controller and inter-broker
+// listeners, so the stronger one applies. That is the controller listener, unless it lacks TLS and the
+// inter-broker listener has TLS or is the only one with SASL.
 func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (name, mechanismKey string) {
 	if c, b := inUse[controller], inUse[interBroker]; !c.TLS() && (b.TLS() || b.SASL() && !c.SASL()) {
 		return interBroker, "sasl.mechanism.inter.broker.protocol"
@@ -44,9 +47,16 @@ func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (
 	return controller, "sasl.mechanism.controller.protocol"
 }
 
+// newPeer configures the connections between nodes from the settings of the listener s.listener.
+//
+// pawl.peer.security.mode secures a running cluster in three rolling restarts. With accept, a node admits
+// both plaintext and secure connections, and opens plaintext ones. With connect it opens secure ones, and
+// with require it also stops admitting plaintext.
 func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *Peer, err error) {
 	l, mode := newListener(s, protocol), strings.ToLower(s.get("pawl.peer.security.mode"))
 	p = &Peer{Listener: l, dialPlaintext: mode == "accept"}
+	// The gate decides which verified principals may log in. Nodes are those that may act as nodes. Others
+	// are admitted, as clients, only if ACLs deny by default.
 	l.gate = gate.Gate{NodesOnly: !o.DeniesByDefault && protocol != Plaintext, Nodes: splitList(s.get("pawl.peer.principals"), ";"), SuperUsers: o.SuperUsers}
 	if l.AllowPlaintext = mode != "require"; protocol != Plaintext {
 		l.CheckPeer = l.gate.CheckNode
@@ -75,7 +85,8 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 }
 
 // useTLS configures TLS between nodes. It checks the node's certificate, now and on every reload, as its
-// peers would. Without SASL, the certificate's principal counts as a node's.
+// peers would. Without SASL, peers must present a certificate, and the principal of the node's own
+// certificate counts as a node's.
 func (p *Peer) useTLS(o Options) (err error) {
 	l, clientAuth := p.Listener, "required"
 	if l.Protocol.SASL() || !o.Clustered {
@@ -84,6 +95,7 @@ func (p *Peer) useTLS(o Options) (err error) {
 	if l.tls, err = newServerTLS(l.settings, clientAuth, o.Log); err != nil || !o.Clustered {
 		return err
 	}
+	// A reloaded key store or trust store replaces the current one only if its usable function accepts it.
 	l.tls.keys.usable = func(m *material) error { return p.checkKeyPair(m.pair) }
 	if l.tls.trust != nil {
 		l.tls.trust.usable = p.checkTrust
@@ -95,6 +107,7 @@ func (p *Peer) useTLS(o Options) (err error) {
 	if !l.Protocol.SASL() {
 		own, _ := l.tls.rules.principal(subjectOf(pair.Leaf)) // checked above
 		l.gate.Nodes = append(l.gate.Nodes, own)
+		// A new certificate must also map to a principal that the nodes accept.
 		l.tls.keys.usable = func(m *material) error {
 			principal, _ := l.tls.rules.principal(subjectOf(m.pair.Leaf))
 			return cmp.Or(p.checkKeyPair(m.pair), p.Listener.gate.CheckNode(principal))
@@ -103,8 +116,8 @@ func (p *Peer) useTLS(o Options) (err error) {
 	return nil
 }
 
-// checkTrust rejects a trust store that covers neither the node's certificate nor its
-// pending replacement. Both files may change together.
+// checkTrust checks a reloaded trust store. It must verify either the node's current certificate or the one
+// now in the key store's file, because both files may change together.
 func (p *Peer) checkTrust(trust *material) error {
 	keys := p.Listener.tls.keys
 	current := keys.current.Load()
@@ -145,8 +158,10 @@ func (p *Peer) checkKeyPair(pair *tls.Certificate) error {
 func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	s := p.Listener.settings
 	name := strings.ToUpper(s.get(mechanismKey))
+	// A single node never connects to a peer, so it needs no credentials. It still reports a mechanism that
+	// is unknown, or that is missing for a listener other than a client listener.
 	if !o.Clustered && (slices.Contains(mechanisms, name) || name == "" && slices.Contains(o.Listeners, s.listener)) {
-		return nil // a single node needs no credentials
+		return nil
 	}
 	if p.credentials, err = newNodeCredentials(s.withMechanism(name), mechanismKey, o.Log); err != nil {
 		return err
@@ -158,6 +173,7 @@ func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	if len(l.gate.Nodes) == 0 {
 		return s.errorf("pawl.peer.principals", "required, because nodes authenticate by %s", name)
 	}
+	// Accept the nodes' own mechanism, and any that are enabled with this listener's prefix.
 	return l.enable(append(s.list(s.scoped("sasl.enabled.mechanisms")), name), self, o)
 }
 
@@ -168,6 +184,7 @@ func (p *Peer) Connect(ctx context.Context, raw net.Conn, host string) (conn net
 		return raw, nil
 	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	// stop reports false if ctx has already ended and closed the connection.
 	if conn, err = p.authenticate(ctx, raw, host); !stop() {
 		err = ctx.Err()
 	}
@@ -187,6 +204,8 @@ func withoutAddresses(err error) error {
 	return err
 }
 
+// authenticate runs TLS and then SASL on an outbound connection, as far as the protocol has them. With TLS
+// alone, the other side's certificate must name a node.
 func (p *Peer) authenticate(ctx context.Context, conn net.Conn, host string) (net.Conn, error) {
 	if t := p.Listener.tls; t != nil {
 		secured, err := handshake(ctx, conn, tls.Client, t.clientConfig(host))
@@ -204,6 +223,8 @@ func (p *Peer) authenticate(ctx context.Context, conn net.Conn, host string) (ne
 	return conn, p.credentials.authenticate(ctx, conn, host)
 }
 
+// authenticateSASL runs the client side of SASL: one SaslHandshake request, and then SaslAuthenticate
+// requests until the mechanism is done.
 func authenticateSASL(ctx context.Context, conn net.Conn, mechanism sasl.Mechanism, host string) error {
 	selected := kmsg.SASLHandshakeResponse{Version: 1}
 	err := roundTrip(conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism.Name()}, &selected)

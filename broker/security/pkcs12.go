@@ -1,8 +1,11 @@
 package security
 
-// The PKCS12 library takes one password for a store's MAC, certificates and key. The
-// functions here repackage what Java also loads into that form, so that the library still
-// does all decryption.
+// The PKCS12 library reads only stores that have a MAC and use one password for the MAC, the certificates
+// and the key. Java also loads stores without a MAC, or whose key has its own password. The functions here
+// rewrite those in memory into a form that the library reads, so that it still does all decryption.
+//
+// A store (PFX) holds a list of safes (ContentInfo), each of which may be encrypted. A safe holds a list of
+// bags (SafeBag), and a bag holds one certificate or one key. The key in a shrouded key bag is encrypted.
 //
 // Source: RFC 7292, RFC 9579.
 
@@ -34,7 +37,7 @@ var (
 // pfx is a PKCS12 store.
 type pfx struct {
 	Version int
-	Safes   typedValue
+	Safes   typedValue    // the list of safes; see pack
 	MAC     asn1.RawValue `asn1:"optional"`
 }
 
@@ -45,17 +48,20 @@ type typedValue struct {
 	Attributes asn1.RawValue `asn1:"optional"`
 }
 
+// typed returns a typedValue of the type oid, whose value has the DER encoding der.
 func typed(oid asn1.ObjectIdentifier, der []byte) typedValue {
 	return typedValue{Type: oid, Value: asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: der}}
 }
 
-// marshal is for this file's types. A failure leaves a store that the library rejects.
+// marshal returns the DER encoding of one of this file's values. It ignores errors, because a failure leaves
+// a store that the library rejects.
 func marshal(v any) []byte {
 	der, _ := asn1.Marshal(v)
 	return der
 }
 
-// pack returns an unencrypted ContentInfo that holds a list.
+// pack returns an unencrypted ContentInfo that holds a list of safes or bags. The list is encoded twice,
+// because the content is an OCTET STRING that contains its encoding.
 func pack(list []typedValue) typedValue { return typed(oidData, marshal(marshal(list))) }
 
 // unpack is the inverse of pack.
@@ -67,8 +73,9 @@ func (v typedValue) unpack() (list []typedValue, err error) {
 	return list, err
 }
 
-// seal returns a store of safes with a MAC for password. The store never leaves memory, so
-// the MAC protects nothing, and needs no real salt or iterations.
+// seal returns an encoded store that holds safes and has a MAC for password. The MAC is PBMAC1: HMAC-SHA256
+// with a key from PBKDF2. The store never leaves memory, so the MAC protects nothing, and a zero salt and one
+// iteration suffice.
 func seal(safes []typedValue, password string) []byte {
 	type algorithm = pkix.AlgorithmIdentifier
 	with := func(oid asn1.ObjectIdentifier, parameters any) algorithm {
@@ -83,6 +90,7 @@ func seal(safes []typedValue, password string) []byte {
 	key, _ := pbkdf2.Key(sha256.New, password, salt, 1, sha256.Size) // the sizes are valid
 	mac := hmac.New(sha256.New, key)
 	mac.Write(marshal(safes))
+	// digest is DigestInfo, and the unnamed struct around it is MacData.
 	type digest struct {
 		Algorithm algorithm
 		Sum       []byte
@@ -124,10 +132,11 @@ func reseal(data []byte, password, keyPassword string) ([]byte, error) {
 	return seal(safes, password), nil
 }
 
-// decryptKey decrypts a PKCS8 key with any scheme of the library, such as PBE-SHA1-3DES.
-// The error is errKeyPassword or a pkcs12.NotImplementedError.
+// decryptKey decrypts a PKCS8 key with any scheme of the library, such as PBE-SHA1-3DES, and returns it as
+// unencrypted PKCS8. The error is errKeyPassword or a pkcs12.NotImplementedError.
 func decryptKey(encrypted []byte, password string) ([]byte, error) {
-	// The library returns a key only together with a certificate.
+	// The library decrypts a key only as part of a store that also has a certificate, so build such a store
+	// with a placeholder certificate.
 	signer, template := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), &x509.Certificate{}
 	placeholder, err := x509.CreateCertificate(rand.Reader, template, template, signer.Public(), signer)
 	if err != nil {

@@ -14,12 +14,15 @@ import (
 // Source: RFC 4616.
 type plainVerifier struct {
 	users map[string]string // passwords by user name
-	node  nodeLogin
+	node  nodeLogin         // the nodes' own user and passwords, on the peer listener; otherwise zero
 }
 
+// newPlainVerifier takes the users from the JAAS options of the form user_NAME="password".
 func newPlainVerifier(s settings, options Properties, node nodeLogin, log *slog.Logger) (*plainVerifier, error) {
 	v := &plainVerifier{users: map[string]string{}, node: node}
-	if node.mechanism == plainMechanism { // otherwise its current password is in the metadata log
+	// The nodes' user is an ordinary user too if nodes log in by PLAIN. With SCRAM, that user's current
+	// password is in the metadata log instead.
+	if node.mechanism == plainMechanism {
 		v.users[node.user] = node.passwords[0]
 	}
 	for option, password := range options {
@@ -36,6 +39,8 @@ func newPlainVerifier(s settings, options Properties, node nodeLogin, log *slog.
 	return v, nil
 }
 
+// verifyPassword accepts the user's password in v.users. For the nodes' user it also accepts the passwords in
+// the node's own JAAS entry, but marks such a login with nodePassword, so that it is valid only for a node.
 func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) {
 	// Digests compare in a time that does not depend on the passwords' lengths.
 	got := sha256.Sum256([]byte(password))
@@ -55,13 +60,14 @@ func (v *plainVerifier) verifyPassword(user, password string) (Identity, error) 
 
 func (v *plainVerifier) begin() Exchange {
 	return func(message []byte) ([]byte, Identity, error) {
+		// The message is the authorization id, the user name and the password, separated by NUL.
 		fields := strings.SplitN(string(message), "\x00", 4)
 		if len(fields) != 3 {
 			return nil, Identity{}, errors.New("malformed message")
 		}
 		id, err := v.verifyPassword(fields[1], fields[2])
 		if err == nil {
-			_, err = identify(fields[1], fields[0])
+			_, err = identify(fields[1], fields[0]) // checks the authorization id
 		}
 		return nil, id, err
 	}

@@ -25,6 +25,8 @@ const (
 // an unauthenticated response could be forged, so the operator must state it.
 func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) error {
 	choice := strings.ToLower(strings.TrimSpace(s.props[plaintextControllersKey]))
+	// The setting applies only to a node that is just a broker and has mixed listeners. There it is required,
+	// unless pawl.peer.security.mode is set.
 	p.plaintextControllerListener = mixed && o.BrokerOnly && len(o.Controllers) > 0
 	switch {
 	case choice == "true" && !p.plaintextControllerListener:
@@ -42,6 +44,7 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 	case choice != "true":
 		return nil
 	}
+	// A single address becomes a range of one.
 	for _, source := range s.list(plaintextSourcesKey) {
 		prefix, err := netip.ParsePrefix(source)
 		if addr, addrErr := netip.ParseAddr(source); addrErr == nil {
@@ -81,6 +84,8 @@ func (p *Peer) UsePlaintextWith(controllers []string) {
 	}
 }
 
+// isPlaintextController reports whether an outbound connection goes to one of the exempt controllers. host is
+// the name that was dialed, which the connection itself no longer has.
 func (p *Peer) isPlaintextController(conn net.Conn, host string) bool {
 	if len(p.plaintextAddrs) == 0 {
 		return false

@@ -33,12 +33,15 @@ type mappingRule struct {
 	// Both are nil for DEFAULT.
 	whole, pattern *regexp.Regexp
 
-	template string
-	toCase   string // "L", "U" or empty
+	template string // the replacement, in the syntax of Regexp.Expand
+	toCase   string // "L" for lower case, "U" for upper case, or empty
 }
 
 var (
-	ruleSyntax      = regexp.MustCompile(`^\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,\s*|$)`)
+	// ruleSyntax matches one rule and the comma after it. Its groups are DEFAULT, the pattern, the
+	// replacement and the case flag.
+	ruleSyntax = regexp.MustCompile(`^\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,\s*|$)`)
+	// replacementPart matches an escaped character or a group reference in a Java replacement.
 	replacementPart = regexp.MustCompile(`\\.|\$\d+`)
 )
 
@@ -59,6 +62,8 @@ func parseMappingRules(text string) (rules mappingRules, err error) {
 	return rules, nil
 }
 
+// compile sets the rule's regular expressions and template from Java's syntax. It rejects a rule that would
+// yield another user name here than in Kafka.
 func (r *mappingRule) compile(pattern, replacement string) (err error) {
 	if r.pattern, err = regexp.Compile(pattern); err != nil { // first unwrapped, to catch a stray ")"
 		return err
@@ -70,7 +75,9 @@ func (r *mappingRule) compile(pattern, replacement string) (err error) {
 		return err
 	}
 	r.template = goTemplate(replacement, r.pattern.NumSubexp())
-	// Java, unlike Go, also replaces the empty match that follows the subject.
+	// After a match of the whole subject, Java also replaces an empty match at its end, and Go does not. The
+	// probe tests whether the pattern has such a match after the arbitrary text "x". The results then differ
+	// if the replacement has literal text.
 	matchesAtEnd, _ := regexp.MatchString(`^x(?:`+pattern+`)$`, "x")
 	if literal := r.pattern.ExpandString(nil, r.template, "", nil); matchesAtEnd && len(literal) > 0 {
 		return errors.New("the pattern also matches an empty string, so Kafka would write the replacement twice; begin the pattern with ^")
@@ -81,8 +88,9 @@ func (r *mappingRule) compile(pattern, replacement string) (err error) {
 // patternToken splits a pattern into quoted text, escapes, flags, class openings and characters.
 var patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|\\[pP]\{[^}]*\}|\\.|\(\?[a-zA-Z-]+[:)]|\[\^?\]?|&&|.`)
 
-// javaOnly returns the first construct of a pattern that both Java and RE2 accept, but
-// with different meanings, or "".
+// javaOnly returns the first construct of a pattern that both Java and RE2 accept, but with different
+// meanings, or "". Those are a nested class or an intersection (&&) within a character class, \v, the classes
+// \p{Punct}, \p{Digit} and \p{Cntrl}, and the flag U.
 func javaOnly(pattern string) string {
 	inClass := false
 	for _, token := range patternToken.FindAllString(pattern, -1) {
@@ -101,8 +109,9 @@ func javaOnly(pattern string) string {
 	return ""
 }
 
-// goTemplate converts a Java replacement, in which a reference takes only as many
-// digits as name a group.
+// goTemplate converts a Java replacement to a template for Regexp.Expand. groups is the number of groups in
+// the pattern. In Java a reference takes only as many digits as name an existing group, so with one group $12
+// is group 1 followed by "2".
 func goTemplate(replacement string, groups int) string {
 	return replacementPart.ReplaceAllStringFunc(replacement, func(part string) string {
 		if part[0] == '\\' {
@@ -113,7 +122,7 @@ func goTemplate(replacement string, groups int) string {
 				return fmt.Sprintf("${%d}%s", n, part[end:])
 			}
 		}
-		return "$" + part
+		return "$" + part // no such group: "$$" keeps the reference as literal text
 	})
 }
 
@@ -138,10 +147,12 @@ func (rules mappingRules) principal(subject string) (string, error) {
 }
 
 var (
+	// attributeNames has the keywords of RFC 2253, by OID. Other attributes are written as OID=#hex.
 	attributeNames = map[string]string{
 		"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
 		"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
 	}
+	// attributeSpecials matches the characters of a value that need a backslash.
 	attributeSpecials = regexp.MustCompile(`[,=+<>#;"\\]|^ | $`)
 )
 

@@ -19,11 +19,12 @@ const providerTimeout = 5 * time.Second
 // endpoint is a URL of an identity provider, or a file in its place.
 type endpoint struct {
 	url  *url.URL
-	path string // of a file
+	path string // set instead of a host for a file: URL
 	tls  *TLS
 }
 
-// newEndpoint takes the TLS settings from the JAAS options, as Kafka does.
+// newEndpoint returns the endpoint at the URL in the setting key. It takes the TLS settings from the JAAS
+// options, as Kafka does.
 func newEndpoint(s settings, key string, options Properties, log *slog.Logger) (e *endpoint, err error) {
 	e = &endpoint{}
 	if e.url, err = url.Parse(s.get(key)); err == nil && e.url.Scheme == "file" {
@@ -67,11 +68,12 @@ func (e *endpoint) read(ctx context.Context, form url.Values, client login) ([]b
 	return readDocument(resp.Body)
 }
 
-// tokenSource gets a client's tokens from a file or by the client credentials grant.
+// tokenSource gets a client's tokens. A token is either given literally, read from a file at every use, or
+// requested by the OAuth client credentials grant and cached for half its lifetime.
 type tokenSource struct {
-	source *endpoint
-	client login
-	form   url.Values
+	source *endpoint  // nil for a literal token, which is in cached
+	client login      // the client id and secret
+	form   url.Values // the body of a token request
 
 	mu      sync.Mutex
 	cached  string

@@ -29,32 +29,33 @@ type Certificate struct {
 // material is a decoded store. It is immutable.
 type material struct {
 	Certificate
-	digest [sha256.Size]byte
-	pair   *tls.Certificate // of a key store
-	pool   *x509.CertPool   // of a trust store
+	digest [sha256.Size]byte // of the encoded store, to detect a change
+	pair   *tls.Certificate  // of a key store
+	pool   *x509.CertPool    // of a trust store
 }
 
 // reloader keeps a store up to date with its files. It checks them on use, so it needs
 // no goroutine. A nil reloader is a store that is not configured.
 type reloader struct {
 	settings settings
-	kind     string // as in Certificate.Store
-	key      string // the setting that errors name
-	inline   string
-	paths    []string
+	kind     string   // as in Certificate.Store
+	key      string   // the setting that errors name
+	inline   string   // PEM text from the configuration, or empty
+	paths    []string // the files whose concatenation is the store, if inline is empty
 	log      *slog.Logger
 	usable   func(*material) error // an additional check of a replacement, or nil
 
 	current atomic.Pointer[material]
-	mu      sync.Mutex
-	checked time.Time
+	mu      sync.Mutex // held during a reload; guards checked
+	checked time.Time  // when the files were last read
 }
 
 // newReloader loads a store from the files that fileKeys name or from the PEM text in inlineKeys. It
 // returns nil if none of those settings is set.
 func newReloader(s settings, kind string, fileKeys, inlineKeys []string, log *slog.Logger) (*reloader, error) {
 	r := &reloader{settings: s, kind: kind, log: log, checked: time.Now()}
-	// A listener's own store replaces the shared one, in whichever form either is given.
+	// A store is given as files or inline, either globally or with the listener's prefix (own). If the
+	// listener has its own store in one form, a global store in the other form is ignored.
 	own := func(key string) bool { return s.props[s.scoped(key)] != "" }
 	ownFile, ownInline := slices.ContainsFunc(fileKeys, own), slices.ContainsFunc(inlineKeys, own)
 	for _, key := range inlineKeys {
@@ -81,10 +82,11 @@ func newReloader(s settings, kind string, fileKeys, inlineKeys []string, log *sl
 	return r, nil
 }
 
-// load reads and decodes the store. It returns old if the content has not changed.
+// load reads and decodes the store, without making it current. old is the current material, or nil at the
+// first load. It returns old if the content has not changed.
 func (r *reloader) load(old *material) (*material, error) {
 	data, read := []byte(r.inline), readFile
-	if old == nil && r.settings.listener == "" { // a client may be given a pipe
+	if old == nil && r.settings.listener == "" { // a client, which has no listener, may first read from a pipe
 		read = readOnce
 	}
 	for _, path := range r.paths {
@@ -105,6 +107,7 @@ func (r *reloader) load(old *material) (*material, error) {
 	if err := s.decode(data); err != nil {
 		return nil, err
 	}
+	// limiting is the certificate whose expiry makes the store unusable; see Certificate.
 	byExpiry := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 	limiting := slices.MaxFunc(s.certs, byExpiry)
 	if s.wantKeys {
@@ -123,7 +126,9 @@ func (r *reloader) load(old *material) (*material, error) {
 	return m, nil
 }
 
-// get returns the current material. Only one caller at a time waits for the files.
+// get returns the current material, after reloading the files if reloadInterval has passed. While one caller
+// reloads, the others get the previous material without waiting. A nil reloader returns an empty certificate
+// and a nil pool, which selects the system's roots.
 func (r *reloader) get() *material {
 	if r == nil {
 		return &material{pair: &tls.Certificate{}}
@@ -138,12 +143,15 @@ func (r *reloader) get() *material {
 	return r.current.Load()
 }
 
+// reload makes the files' content current if it has changed and is usable. After a failure it keeps the
+// previous certificates, records the error in ReloadError, and logs it unless it is the same as last time.
 func (r *reloader) reload() {
 	old := r.current.Load()
 	m, err := r.load(old)
 	if err == nil && m != old {
 		err = r.checkReplacement(m)
 	}
+	// material is immutable, so even a change of ReloadError alone needs a copy.
 	next, log := *old, r.log.With(slog.String("listener", old.Listener), slog.String("key", r.settings.effective(r.key)))
 	switch next.ReloadError = ""; {
 	case err != nil:

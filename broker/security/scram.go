@@ -43,11 +43,14 @@ type scramVerifier struct {
 	mechanism string
 	hash      scram.HashGeneratorFcn
 	store     SCRAMStore
-	caughtUp  func() bool
-	node      nodeLogin // set on the peer listener
+	caughtUp  func() bool // reports whether store is up to date; nil means always
+	// node is set on the peer listener. It is the nodes' user, with the passwords in this node's JAAS entry:
+	// the current one and, during a rotation, the previous one. They are accepted besides the stored
+	// credential, because nodes must connect before they can read the metadata log.
+	node nodeLogin
 
 	mu      sync.Mutex
-	derived []SCRAMCredential // of node.passwords, for the latest salt
+	derived []SCRAMCredential // caches the result of nodeCredentials for the latest salt
 }
 
 func newSCRAMVerifier(mechanism string, node nodeLogin, o Options) *scramVerifier {
@@ -58,6 +61,7 @@ func newSCRAMVerifier(mechanism string, node nodeLogin, o Options) *scramVerifie
 	return v
 }
 
+// derive computes the credential of a password (RFC 5802, section 3).
 func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SCRAMCredential, error) {
 	stored := v.hash()
 	salted, err := pbkdf2.Key(v.hash, password, salt, iterations, stored.Size())
@@ -75,7 +79,8 @@ func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SC
 func (v *scramVerifier) decoy(user string) SCRAMCredential {
 	secret, like := v.store.Decoy(v.mechanism)
 	salt := sha3.SumSHAKE256(slices.Concat(secret, []byte(v.mechanism+user)), cmp.Or(len(like.Salt), scramSaltBytes))
-	const base36 = "0123456789abcdefghijklmnopqrstuvwxyz" // the salts of Kafka's tools
+	// Kafka's tools generate salts from these characters. If a real salt has that form, so must the decoy's.
+	const base36 = "0123456789abcdefghijklmnopqrstuvwxyz"
 	if len(like.Salt) > 0 && len(bytes.Trim(like.Salt, base36)) == 0 {
 		for i, b := range salt {
 			salt[i] = base36[int(b)%len(base36)]
@@ -84,7 +89,8 @@ func (v *scramVerifier) decoy(user string) SCRAMCredential {
 	return SCRAMCredential{Salt: salt, Iterations: cmp.Or(like.Iterations, scramIterations)}
 }
 
-// nodeCredentials derives the node's own passwords with the salt of another credential.
+// nodeCredentials returns a credential for each of the node's own passwords, with the salt and the iteration
+// count of like.
 func (v *scramVerifier) nodeCredentials(like SCRAMCredential) []SCRAMCredential {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -109,8 +115,11 @@ type scramUser struct {
 	credentials []SCRAMCredential
 }
 
+// lookUp returns the credentials of the named user. It computes a decoy even for a known user, so that both
+// cases take about the same time.
 func (v *scramVerifier) lookUp(name string) scramUser {
-	u := scramUser{name: name, stale: v.caughtUp != nil && !v.caughtUp()} // before the store is read
+	// Test caughtUp before reading the store, or an old credential could be taken for a current one.
+	u := scramUser{name: name, stale: v.caughtUp != nil && !v.caughtUp()}
 	first := v.decoy(name)
 	if stored, ok := v.store.Lookup(v.mechanism, name); ok {
 		first, u.exists = stored, true
@@ -124,13 +133,14 @@ func (v *scramVerifier) lookUp(name string) scramUser {
 // identify returns the result of a login. matches reports whether the client has proved that
 // it knows the password of u.credentials[i].
 func (u *scramUser) identify(authorizationID string, matches func(i int) bool) (Identity, error) {
+	// stored is whether the stored credential matches, and own whether one of the node's passwords does.
 	stored, own := matches(0), false
 	for i := 1; i < len(u.credentials); i++ {
 		own = own || matches(i)
 	}
 	if !stored && !own {
 		err := ErrCredentials
-		if u.stale { // the password may have been set since
+		if u.stale { // the password may be in a record that the node has not read, so the client must retry
 			err = gate.ErrStarting
 		}
 		if u.stale && len(u.credentials) > 1 {
@@ -139,6 +149,8 @@ func (u *scramUser) identify(authorizationID string, matches func(i int) bool) (
 		return Identity{}, failedLogin(u.name, u.exists, err)
 	}
 	id, err := identify(u.name, authorizationID)
+	// nodePassword restricts the login to a node. It is set if one of the node's passwords matched, and no
+	// stored credential that is known to be current did.
 	id.stale, id.nodePassword = u.stale, own && (u.stale || !stored)
 	return id, err
 }
@@ -149,14 +161,18 @@ func (v *scramVerifier) verifyPassword(user, password string) (Identity, error) 
 	return u.identify("", func(i int) bool { return err == nil && hmac.Equal(got.StoredKey, u.credentials[i].StoredKey) })
 }
 
-// begin runs one conversation for each of the user's credentials. They share the salt and the
-// nonce, so they differ only in the proof that they accept.
+// begin returns an exchange of two messages: client-first, which names the user, and client-final, which has
+// the proof. The library checks one credential per conversation, so the exchange runs one conversation for
+// each of the user's credentials. They share the salt and the nonce, so they send the same challenge and
+// differ only in the proof that they accept.
 func (v *scramVerifier) begin() Exchange {
 	var (
 		user          scramUser
 		conversations []*scram.ServerConversation
 	)
 	nonce := rand.Text()
+	// open starts conversation i with the client-first message, and returns the challenge. Conversation 0
+	// also sets user, once the library has parsed the name.
 	open := func(i int, first string) (string, error) {
 		server, _ := v.hash.NewServer(func(name string) (scram.StoredCredentials, error) { // never fails
 			if i == 0 {
@@ -171,6 +187,7 @@ func (v *scramVerifier) begin() Exchange {
 	return func(message []byte) (challenge []byte, id Identity, err error) {
 		var response string
 		if conversations == nil {
+			// user is empty until the first call of open, which thereby raises the loop's bound.
 			for i := 0; i < max(len(user.credentials), 1); i++ {
 				if response, err = open(i, string(message)); err != nil {
 					return nil, id, ErrCredentials // the library's errors quote the message
@@ -178,6 +195,7 @@ func (v *scramVerifier) begin() Exchange {
 			}
 			return []byte(response), id, nil
 		}
+		// The response is the server-final message of a conversation that accepts the proof.
 		id, err = user.identify(conversations[0].AuthzID(), func(i int) bool {
 			final, err := conversations[i].Step(string(message))
 			if err != nil || !conversations[i].Valid() {

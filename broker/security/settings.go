@@ -28,7 +28,8 @@ func (e *KeyError) Unwrap() error { return e.Err }
 
 const listenerPrefix = "listener.name."
 
-// settings are the properties as one listener, and optionally one mechanism, sees them.
+// settings are the properties as one listener, and optionally one SASL mechanism, sees them. listener is
+// empty for a client, whose keys have no prefix.
 type settings struct {
 	props               Properties
 	listener, mechanism string
@@ -45,7 +46,8 @@ func (s settings) scoped(key string) string {
 	return listenerPrefix + strings.ToLower(s.listener) + "." + key
 }
 
-// effective returns the form of a key that applies.
+// effective returns the most specific form of a key that is set: with the prefix of the listener and the
+// mechanism, with that of the listener alone, or else the key itself.
 func (s settings) effective(key string) string {
 	for _, name := range []string{s.scoped(key), s.withMechanism("").scoped(key)} {
 		if _, ok := s.props[name]; ok {
@@ -93,7 +95,8 @@ func splitList(list, separator string) (items []string) {
 // maxDocumentBytes bounds key stores, key sets and tokens.
 const maxDocumentBytes = 4 << 20
 
-// readFile rejects pipes and devices, which could block a node or be empty on reload.
+// readFile is readOnce for regular files only. It rejects pipes and devices, which could block a node or be
+// empty on reload.
 func readFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)

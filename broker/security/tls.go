@@ -13,14 +13,15 @@ import (
 // TLS is the TLS configuration of a listener or client. Its stores reload when their
 // files change; open connections are not affected.
 type TLS struct {
-	base        *tls.Config
-	keys, trust *reloader
-	rules       mappingRules
-	verifyHost  bool
+	base        *tls.Config  // everything but the stores; cloned for each connection
+	keys, trust *reloader    // the key store and the trust store, each nil if it is not configured
+	rules       mappingRules // map a certificate's subject to a principal
+	verifyHost  bool         // as a client, check that the server's certificate matches its host name
 }
 
 func newTLS(s settings, log *slog.Logger) (t *TLS, err error) {
-	// Without tickets every connection is verified against the current trust store.
+	// Without session tickets no session is resumed, so every connection is verified against the current
+	// trust store.
 	t = &TLS{base: &tls.Config{DynamicRecordSizingDisabled: true, SessionTicketsDisabled: true}}
 	if t.keys, err = newReloader(s, "keystore", []string{"ssl.certificate.location", "ssl.key.location", "ssl.keystore.location"},
 		[]string{"ssl.keystore.certificate.chain", "ssl.keystore.key"}, log); err != nil {
@@ -41,6 +42,8 @@ func newTLS(s settings, log *slog.Logger) (t *TLS, err error) {
 
 const hostCheckKey = "ssl.endpoint.identification.algorithm"
 
+// newServerTLS is newTLS for a listener, which must have a key store. clientAuth is a value of
+// ssl.client.auth.
 func newServerTLS(s settings, clientAuth string, log *slog.Logger) (*TLS, error) {
 	t, err := newTLS(s, log)
 	if err != nil {
@@ -58,12 +61,15 @@ func newServerTLS(s settings, clientAuth string, log *slog.Logger) (*TLS, error)
 	case t.trust == nil && t.base.ClientAuth != tls.NoClientCert: // the system's roots would admit anyone
 		return nil, s.errorf("ssl.truststore.location", "required, because listener %s verifies client certificates", s.listener)
 	}
+	// A reloaded certificate replaces the current one only if it passes this check.
 	t.keys.usable = func(m *material) error {
 		return checkUsage(m.pair.Leaf, x509.ExtKeyUsageServerAuth, "serverAuth")
 	}
 	return t, nil
 }
 
+// checkUsage returns an error if the certificate lists extended key usages and they do not permit usage,
+// which the message calls name.
 func checkUsage(cert *x509.Certificate, usage x509.ExtKeyUsage, name string) error {
 	if all := cert.ExtKeyUsage; len(all) > 0 && !slices.Contains(all, usage) && !slices.Contains(all, x509.ExtKeyUsageAny) {
 		return fmt.Errorf("the certificate of %s lacks the extended key usage %s", subjectOf(cert), name)
@@ -71,7 +77,8 @@ func checkUsage(cert *x509.Certificate, usage x509.ExtKeyUsage, name string) err
 	return nil
 }
 
-// restrict applies the allowed versions and cipher suites.
+// restrict applies the allowed versions and cipher suites. A version is enabled if ssl.enabled.protocols
+// allows it and, if ssl.cipher.suites is set, that list has a suite for it.
 func (t *TLS) restrict(s settings) error {
 	versions, names := s.list("ssl.enabled.protocols"), s.list("ssl.cipher.suites")
 	v12, v13 := len(versions) == 0 || slices.Contains(versions, "TLSv1.2"), len(versions) == 0 || slices.Contains(versions, "TLSv1.3")
@@ -89,6 +96,8 @@ func (t *TLS) restrict(s settings) error {
 		switch v12, v13 = v12 && any12, v13 && any13; {
 		case !v12 && !v13:
 			return s.errorf("ssl.cipher.suites", "none is supported with the enabled protocols")
+		// crypto/tls picks the TLS 1.3 suite itself, and usually this one, which checkSuite would then
+		// reject.
 		case v13 && !slices.Contains(t.base.CipherSuites, tls.TLS_AES_128_GCM_SHA256):
 			return s.errorf("ssl.cipher.suites", "TLS 1.3 cannot be used without TLS_AES_128_GCM_SHA256; add it, or list only TLS 1.2 suites")
 		}

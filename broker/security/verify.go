@@ -17,6 +17,7 @@ import (
 // trust store it matches the host name as Java does, which crypto/tls alone cannot.
 func ForHost(base *tls.Config, host string) *tls.Config {
 	cfg := base.Clone()
+	// The configuration needs no change if the host name check is off, or if it uses the system's roots.
 	if cfg.ServerName = host; cfg.InsecureSkipVerify || cfg.RootCAs == nil {
 		return cfg
 	}
@@ -40,6 +41,7 @@ func ForHost(base *tls.Config, host string) *tls.Config {
 // matchHost checks that a verified chain is valid for host. Beyond crypto/x509, Java accepts
 // the common name of a certificate without DNS names, and a wildcard in any label but the last.
 func matchHost(chain []*x509.Certificate, host string) error {
+	// strict is the verdict of crypto/x509: nil if it accepts the host.
 	strict, names := chain[0].VerifyHostname(host), chain[0].DNSNames
 	// crypto/x509 does not check name constraints against those extra forms, so a constrained chain
 	// gets only the strict match.
@@ -53,6 +55,7 @@ func matchHost(chain []*x509.Certificate, host string) error {
 	// Dots become slashes, so that a wildcard in path.Match stays within one label.
 	labels := func(name string) string { return strings.ReplaceAll(strings.ToLower(name), ".", "/") }
 	for _, name := range names {
+		// Only * may act as a wildcard, and not in the last label.
 		valid := name != "" && !strings.ContainsAny(name, `?[\/`) && !strings.Contains(path.Base(labels(name)), "*")
 		if matches, _ := path.Match(labels(name), labels(strings.TrimSuffix(host, "."))); matches && valid {
 			return nil
@@ -66,7 +69,8 @@ func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
 	return err
 }
 
-// buildChain returns a chain from the first of certs to one of roots.
+// buildChain returns a verified chain from the first of certs to one of roots, with the rest of certs as
+// intermediates. certs must not be empty.
 func buildChain(certs []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([]*x509.Certificate, error) {
 	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, cert := range certs[1:] {
@@ -82,7 +86,8 @@ func buildChain(certs []*x509.Certificate, roots *x509.CertPool, usage x509.ExtK
 const signCommand = "openssl x509 -x509toreq -copy_extensions copy -in CERT -key KEY | " +
 	"openssl x509 -req -copy_extensions copy -sha256 -days 365 -CA CA_CERT -CAkey CA_KEY"
 
-// checkSignatures explains why crypto/x509 finds no issuer for a certificate that Java accepts.
+// checkSignatures returns an error if a certificate other than a self-signed one is signed with SHA-1. Java
+// accepts those, and crypto/x509 would report only that it finds no issuer.
 func checkSignatures(certs []*x509.Certificate) error {
 	for _, c := range certs {
 		if (c.SignatureAlgorithm == x509.SHA1WithRSA || c.SignatureAlgorithm == x509.ECDSAWithSHA1) && !bytes.Equal(c.RawIssuer, c.RawSubject) {
@@ -92,9 +97,9 @@ func checkSignatures(certs []*x509.Certificate) error {
 	return nil
 }
 
-// CheckCertificates finds at startup what would otherwise fail in a later handshake. Other
-// nodes reach this one at peerHost, which may be empty if it is unknown. The error is a
-// *KeyError.
+// CheckCertificates finds at startup what would otherwise fail in a later handshake. Other nodes reach this
+// one at peerHost, which may be empty if it is unknown. A problem that depends on the other side's settings
+// is a warning. The error, a *KeyError, means that other nodes would reject this one's certificate.
 func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error) {
 	for _, l := range n.Listeners {
 		if l.tls == nil {
@@ -105,7 +110,8 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 		if l.tls.trust != nil {
 			err = verifyChain(certs, l.tls.trust.get().pool)
 		}
-		// Clients may trust another authority than this node does.
+		// An unknown authority is no reason to warn, because clients may trust another one than this node
+		// does.
 		if err != nil && !errors.As(err, new(x509.UnknownAuthorityError)) {
 			warnings = append(warnings, fmt.Sprintf("pawl's commands and other Go clients will reject the certificate of listener %s: %v", l.Name, err))
 		}
@@ -115,6 +121,8 @@ func (n *Node) CheckCertificates(peerHost string) (warnings []string, err error)
 		return warnings, nil
 	}
 	certs, roots := l.tls.ownCertificates(), l.tls.trust.get().pool
+	// The node presents the same certificate as a TLS client. New has verified the chain for server use and
+	// the leaf's usages, so a failure here is due to an issuer's usages.
 	if _, err := buildChain(certs, roots, x509.ExtKeyUsageClientAuth); err != nil && l.tls.base.ClientAuth != tls.NoClientCert {
 		return nil, l.settings.errorf(l.tls.keys.key, "other nodes would reject the certificate, because an issuer's extended key usage lacks clientAuth; use another issuer: %w", err)
 	}

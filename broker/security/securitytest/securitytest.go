@@ -48,7 +48,8 @@ func NewCA() *KeyPair {
 	return (*KeyPair)(nil).Issue("ca", func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true })
 }
 
-// Issue returns a key pair with the subject CN=name, valid for loopback for a year.
+// Issue returns a key pair with the subject CN=name, valid for loopback for a year. edits change the
+// certificate before it is signed by ca, or by its own key if ca is nil.
 func (ca *KeyPair) Issue(name string, edits ...func(*x509.Certificate)) *KeyPair {
 	p := &KeyPair{must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
