@@ -82,6 +82,8 @@ func (c *Cluster) listen(self metadata.NodeID) (*net.TCPListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; set --peer-listen to an address of this machine", err)
 	}
+	// The advertised address is the first that is available of: Host and Port, the entry in Controllers, Host
+	// with the bound port, and the listener's own address.
 	if c.Port != 0 {
 		return l, nil
 	}

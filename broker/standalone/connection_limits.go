@@ -19,7 +19,7 @@ const overridesKey = "max.connections.per.ip.overrides"
 
 // connectionLimits reads the connection limits, which may change while the node runs.
 type connectionLimits struct {
-	node   *observedNode
+	node   *observedNode // provides the latest metadata, which has the dynamic settings
 	static metadata.BrokerConfig
 	log    *slog.Logger
 	// initial is max.connections at startup, and ceiling the most that the descriptors allow.
@@ -27,8 +27,8 @@ type connectionLimits struct {
 	warnedOf         atomic.Int64 // the last max.connections that exceeded the ceiling
 
 	mu        sync.Mutex
-	text      string         // of overridesKey
-	overrides map[string]int // by IP address
+	text      string         // the latest value of overridesKey
+	overrides map[string]int // text resolved to a limit for each IP address
 }
 
 // total returns max.connections: this broker's or the cluster's dynamic value, capped by the available file
@@ -48,10 +48,11 @@ func (l *connectionLimits) total() int {
 	return l.initial
 }
 
-// of returns the connection limit of an IP address and the limit on new connections per second.
+// of returns the connection limit of an IP address and the limit on new connections per second. It may wait
+// for DNS if the overrides have changed.
 func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
 	_, image, _ := l.node.snapshot()
-	cfg := l.static.On(image, l.node.self)
+	cfg := l.static.On(image, l.node.self) // with the dynamic settings applied
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if text := cfg.Text(overridesKey); text != l.text {
@@ -64,11 +65,12 @@ func (l *connectionLimits) of(address string) (perAddress, perSecond int) {
 	if !ok {
 		perAddress = int(cfg.Int("max.connections.per.ip"))
 	}
-	// An older release, which ignored these settings, may have stored an invalid combination.
+	// A limit of 0 without overrides would lock out every client. An older release, which ignored these
+	// settings, may have stored that combination, so treat it as no limit.
 	if cfg.CheckConnectionLimits() != nil {
 		perAddress = math.MaxInt
 	}
-	// As in Kafka, a connection is delayed by a second at most.
+	// As in Kafka, a connection is delayed by a second at most, so a rate of 0 counts as 1.
 	return perAddress, max(int(cfg.Int("max.connection.creation.rate")), 1)
 }
 

@@ -13,21 +13,23 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// dataDirs are the data directories of a broker, by job.Dir.
+// dataDirs are the data directories of a broker, indexed by job.Dir. The first holds the metadata log: the
+// broker cannot run without it, but tolerates the failure of the others.
 type dataDirs struct{ all []dataDir }
 
 // dataDir is one data directory. If Directory.Failure is set, the other fields are zero.
 type dataDir struct {
 	*host.Directory
-	files    *vfs.Cache
-	uncached vfs.FS // the file system beneath files
-	runner   host.DirRunner
+	files    *vfs.Cache     // limits the number of open file descriptors
+	uncached vfs.FS         // the file system beneath files
+	runner   host.DirRunner // runs the directory's disk jobs
 }
 
 // dirPaths returns the paths of all data directories, by job.Dir.
 func (c *Config) dirPaths() []string { return append([]string{c.DataDir}, c.MoreDirs...) }
 
-// openDirs opens the data directories, and describes them in c.Node.
+// openDirs opens the data directories, and sets their paths, ids and failures and the cluster id in c.Node.
+// observeSync receives the duration of every sync.
 func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	opened, err := host.OpenDirectories(c.dirPaths(), c.Node.ID, c.ClusterID, c.Cluster.clusterID())
 	if err != nil {
@@ -37,7 +39,8 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	for i, d := range opened {
 		dirs.all[i].Directory = d
 	}
-	// open scales a Config to the size of one disk, so each further directory starts from a fresh copy.
+	// open lowers the sizes in a Config to suit one disk. The first directory does so in c itself, and each
+	// further one in its own copy of the original.
 	unscaled := *c
 	c.Node.ClusterID, c.Node.MetadataOnly, c.Node.MoreDirs = opened[0].ClusterID, c.MetadataOnly, nil
 	for i := range dirs.all {
@@ -50,7 +53,7 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 			return nil, errors.Join(err, dirs.close())
 		}
 		if i == 0 {
-			c.Node.DataDir, c.Node.DataDirID = path, d.Bytes()
+			c.Node.DataDir, c.Node.DataDirID = path, d.Bytes() // Bytes is the directory's id
 			continue
 		}
 		if own := unscaled; d.Failure == nil {
@@ -61,7 +64,8 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	return dirs, nil
 }
 
-// open prepares the directory's store, and scales c to its disk.
+// open creates the directory's descriptor cache and job runner. It lowers the journal and metadata log sizes
+// in c if the disk is small.
 func (d *dataDir) open(c *Config, observeSync func(time.Duration)) (err error) {
 	if d.files, d.uncached, err = c.openFiles(d.FS); err != nil {
 		return fmt.Errorf("%s: %w", d.Path, err)
@@ -71,6 +75,7 @@ func (d *dataDir) open(c *Config, observeSync func(time.Duration)) (err error) {
 	return nil
 }
 
+// describe returns the directory's entry for the node's configuration.
 func (d *dataDir) describe(path string) broker.Dir {
 	dir := broker.Dir{Path: path}
 	if d.DirectoryID != "" {

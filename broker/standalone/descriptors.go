@@ -16,8 +16,9 @@ const (
 	assumedDescriptorLimit = 1024
 )
 
-// maxOpenFiles sizes the descriptor cache of a process that may open limit
-// descriptors. Up to half of them are left for client connections.
+// maxOpenFiles returns how many log files a process with limit descriptors may keep open, which is the size
+// of its descriptor cache. The cache gets what remains after client connections, which take up to half of the
+// limit, and the reserve for other uses.
 func (c *Config) maxOpenFiles(limit int) int {
 	if c.MaxOpenFiles > 0 {
 		return c.MaxOpenFiles

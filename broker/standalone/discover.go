@@ -32,11 +32,14 @@ func (c *Config) needsDiscovery() bool {
 	return len(c.Cluster.BootstrapServers) > 0 && c.lacksClusterID()
 }
 
+// lacksClusterID reports whether the cluster id is neither configured nor stored in a data directory.
 func (c *Config) lacksClusterID() bool {
 	return c.ClusterID == "" && !slices.ContainsFunc(c.dirPaths(), host.Formatted)
 }
 
-// WaitsForControllers reports whether Discover needs a response from a controller.
+// WaitsForControllers reports whether Discover needs a response from a controller. That is so for a node
+// without a cluster id that has bootstrap servers, or whose only voter is another node. With several voters,
+// the id is derived from their list instead.
 func (c *Config) WaitsForControllers() bool {
 	voters := c.Cluster.Controllers
 	return c.needsDiscovery() || len(voters) == 1 && voters[0].ID != c.Node.ID && c.lacksClusterID()
@@ -48,7 +51,7 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 	if !c.WaitsForControllers() {
 		return nil
 	}
-	secured, err := c.loadSecurity(nil, log)
+	secured, err := c.loadSecurity(nil, log) // outbound connections need no SCRAM store
 	if err != nil {
 		return err
 	}
@@ -69,8 +72,8 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 }
 
 // introduceBootstrapServers probes the bootstrap servers until the node is ready, and tells the node their
-// ids and addresses so that it can ask them to join. It does so by posting an empty batch of quorum
-// messages from each, which carries the sender's address.
+// ids and addresses, so that it can ask to join their quorum. It does so by posting to the node an empty
+// batch of quorum messages in the name of each server, because such a batch carries its sender's address.
 func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string, log *slog.Logger) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -78,7 +81,8 @@ func (b *Broker) introduceBootstrapServers(ctx context.Context, servers []string
 	go func() {
 		select {
 		case <-b.Ready():
-			time.AfterFunc(probeTimeout, cancel) // lets the first round report another cluster
+			// Let a round in progress finish, so that a server of another cluster is still reported.
+			time.AfterFunc(probeTimeout, cancel)
 		case <-ctx.Done():
 		}
 	}()
@@ -141,6 +145,9 @@ func probe(ctx context.Context, addr string, peer *security.Peer) (*wire.PeerHel
 	return hello, nil
 }
 
+// sendHello sends req as the first frame on a connection to a peer listener, and returns the other node's
+// hello. A rejection that identifies the node is not an error: the caller finds the reason in Refused. One
+// that does not, as for an unauthorized principal, is transport.ErrHandshake.
 func sendHello(conn io.ReadWriter, req *wire.PeerHello) (*wire.PeerHello, error) {
 	prefix := make([]byte, wire.PrefixSize)
 	if _, err := conn.Write(wire.AppendRequest(nil, 0, "pawl-discovery", req)); err != nil {

@@ -12,10 +12,11 @@ const (
 	maxExtraJournals = 8
 )
 
-// openFiles wraps disk in the limit pawl.disk.max.bytes and in the file descriptor cache, and scales the
-// metadata log and the journal in c to the size of the disk. It also returns the file system below the
-// cache, for the monitoring history: a failure to close one of its files on eviction from the cache would
-// stop the broker.
+// openFiles wraps disk in the limit pawl.disk.max.bytes and then in the file descriptor cache, and returns
+// the cache and the file system below it. The monitoring history uses the latter, because a failure to close
+// a file on eviction from the cache stops the broker.
+//
+// It also changes c: it scales the sizes of the metadata log and the journal to that of the disk.
 func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 	if budget := c.Node.Broker.Int("pawl.disk.max.bytes"); budget >= 0 {
 		var err error
@@ -24,6 +25,8 @@ func (c *Config) openFiles(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
 		}
 	}
 	if space, err := vfs.SpaceOf(disk); err == nil {
+		// The metadata log between two snapshots may take 1/64 of the disk. So may the extra journal files,
+		// which are kept for reuse.
 		share := space.Total / 64
 		c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
 		// Journal files take their space even when the logs are empty, so a small disk gets small ones.

@@ -25,6 +25,8 @@ func (b *Broker) ClientOptions() []kgo.Opt {
 	return []kgo.Opt{kgo.SeedBrokers(joinAddress(localHost, localPort)), kgo.Dialer(b.dialInternal)}
 }
 
+// dialInternal connects an internal client to the node at addr. A hello with the node id
+// transport.InternalClient makes that node treat the connection as a Kafka client's, with all permissions.
 func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -33,8 +35,9 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 		conn, err = b.server.ConnectLocal(wire.PeerHello{ClusterID: b.dir.ClusterID, Node: b.node.self}, localHost, localPort, b.host.Post)
 	case b.isPeerAddress(addr):
 		conn, err = dialPeer(ctx, addr, b.security.Peer)
-	// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
 	default:
+		// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
+		// Those get an ordinary connection, without a hello.
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}
 	if err != nil {
@@ -43,7 +46,7 @@ func (b *Broker) dialInternal(ctx context.Context, _, addr string) (conn net.Con
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	hello, err := sendHello(conn, &wire.PeerHello{ClusterID: b.dir.ClusterID, Node: transport.InternalClient})
 	switch {
-	case !stop():
+	case !stop(): // ctx has ended and closed the connection
 		err = ctx.Err()
 	case err == nil && hello.Refused != "":
 		err = errors.New(hello.Refused)

@@ -25,6 +25,8 @@ type Listener struct {
 	Advertise string
 }
 
+// clientListeners returns Listeners, or else one PLAINTEXT listener on Listen. A dedicated controller may
+// have none.
 func (c *Config) clientListeners() []Listener {
 	if len(c.Listeners) > 0 || c.Listen == "" && c.Node.Role == metadata.ControllerRole {
 		return c.Listeners
@@ -40,11 +42,13 @@ func joinAddress(host string, port int32) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }
 
-// listen opens the client listeners and tells the node their addresses.
+// listen opens the client listeners, and sets in cfg.Node the addresses that the node registers. After an
+// error the caller closes the sockets in b.listeners.
 func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 	singleNode, limits := cfg.Cluster.singleNode(cfg.Node.ID), &connectionLimits{node: b.node, static: cfg.Node.Broker, log: log}
 	b.limits = limits
 	limits.initial, limits.ceiling = cfg.TCP.MaxConnections, cfg.maxClients(descriptorLimit())
+	// Fail at startup if a host in the per-IP limits does not resolve.
 	_, err := parseOverrides(cfg.Node.Broker.Text(overridesKey))
 	if err = cmp.Or(err, cfg.Node.Broker.CheckConnectionLimits()); err != nil {
 		return err
@@ -70,7 +74,8 @@ func (b *Broker) listen(cfg *Config, log *slog.Logger) error {
 	if cfg.Node.Host, cfg.Node.Port = "", 0; len(endpoints) == 0 || singleNode && len(endpoints) > 1 {
 		return nil
 	}
-	// Nodes of older releases give the registered address to their plaintext clients.
+	// The registration has one main address, and in a cluster also the list of all listeners. Nodes of older
+	// releases give the main one to their plaintext clients, so prefer a plaintext listener to the first.
 	registered := endpoints[max(slices.IndexFunc(endpoints, func(e listeners.Endpoint) bool { return e.Plaintext }), 0)]
 	if cfg.Node.Host, cfg.Node.Port = registered.Host, registered.Port; !singleNode {
 		cfg.Node.Membership.Listeners = listeners.Encode(endpoints)
@@ -89,7 +94,7 @@ func (l Listener) advertised(bound net.Addr, singleNode, named bool) (host strin
 		return host, int32(port), cmp.Or(err, portErr)
 	case singleNode:
 		return "", 0, nil
-	case named && strings.HasPrefix(l.Listen, ":"): // as in Kafka
+	case named && strings.HasPrefix(l.Listen, ":"): // as in Kafka, an empty host means the machine's name
 		host, err = os.Hostname()
 		return host, int32(bound.(*net.TCPAddr).Port), err
 	}
@@ -112,6 +117,8 @@ func logListeners(all []tcp.Listener, log *slog.Logger) {
 		if l.Self != nil {
 			name = security.PeerLabel
 		}
+		// Skip the default client listener and a plaintext peer listener. Self is set only on the peer
+		// listener.
 		if l.Security.Protocol != security.Plaintext || l.Self == nil && name != string(security.Plaintext) {
 			log.Info("listening", slog.String("name", name), slog.String("address", addr.String()), slog.String("protocol", string(l.Security.Protocol)),
 				slog.String("settings", l.Security.Name), slog.String("mechanisms", strings.Join(l.Security.Mechanisms, ",")))
@@ -127,6 +134,7 @@ type boundListener struct {
 	security *security.Listener
 }
 
+// warnIfOpen logs one warning that lists the listeners that other hosts can use without authentication.
 func warnIfOpen(all []boundListener, log *slog.Logger) {
 	var open []string
 	var attrs []any

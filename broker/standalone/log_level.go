@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// logLevel is the level of the broker logger. Until it is set, the handler that the
-// broker was started with decides.
+// logLevel is the lowest level that the broker logs, which can be changed at run time. While it is nil, the
+// handler that the broker was started with decides.
 type logLevel struct{ level atomic.Pointer[slog.Level] }
 
 // set takes a validated Log4j level.
@@ -35,13 +35,16 @@ func withLogLevel(log *slog.Logger, cfg metadata.BrokerConfig) (*slog.Logger, *l
 // Logger returns the logger given to Start, filtered by the level of the broker logger.
 func (b *Broker) Logger() *slog.Logger { return b.log }
 
+// levelHandler applies a logLevel in place of the level of the handler that it wraps. Raising the level does
+// not suppress the audit log.
 type levelHandler struct {
 	slog.Handler
 	override *logLevel
 }
 
-// Enabled lets INFO and above through even if the level is higher, because the line may belong to the audit
-// log. Handle drops the others.
+// Enabled accepts a line at or above the override, and defers to the wrapped handler if there is no override.
+// It also defers for a line of INFO or above that is below the override, because the line may belong to the
+// audit log. Handle drops those that do not.
 func (h levelHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	least := h.override.level.Load()
 	return least != nil && level >= *least || (least == nil || level >= slog.LevelInfo) && h.Handler.Enabled(ctx, level)
@@ -50,6 +53,7 @@ func (h levelHandler) Enabled(ctx context.Context, level slog.Level) bool {
 // Handle applies the level to all lines but those of the audit log.
 func (h levelHandler) Handle(ctx context.Context, r slog.Record) error {
 	least, audited := h.override.level.Load(), false
+	// An audit line has audit.Key as its first attribute.
 	r.Attrs(func(first slog.Attr) bool {
 		audited = first.Key == audit.Key
 		return false

@@ -23,23 +23,24 @@ import (
 )
 
 const (
-	// maxUnsaved is how many ticks may wait for a slow disk before history is dropped.
+	// maxUnsaved is how many evaluations may wait for a slow disk before history is dropped.
 	maxUnsaved = 64
-	// historyErrorMemory is how long a failed write of the history stays reported. Most ticks write nothing
-	// and so succeed, which must not clear the error.
+	// historyErrorMemory is how long a failed write of the history stays reported. Saving an evaluation
+	// mostly writes nothing and so succeeds, which must not clear the error.
 	historyErrorMemory = time.Minute
 	maxAlertmanagers   = 8
 )
 
-// monitorHost does the I/O of the node's monitor: it stores the history and delivers alerts.
-// Neither can block the event loop or the other.
+// monitorHost does the I/O of the node's monitor, which evaluates the cluster's health at intervals. It
+// stores the history and delivers alerts, neither of which can block the event loop or the other. In return
+// it sends the monitor a health.HostReport, with what only the host can observe.
 type monitorHost struct {
 	node    metadata.NodeID
 	log     *slog.Logger
 	history *history.Store
-	unsaved chan *health.Output
-	senders []*notify.Sender
-	webhook *notify.Sender // one of senders, or nil
+	unsaved chan *health.Output // evaluations that wait to be written to history
+	senders []*notify.Sender    // one for each alert receiver
+	webhook *notify.Sender      // one of senders, or nil
 	latest  atomic.Pointer[monitorSnapshot]
 
 	mu     sync.Mutex
@@ -61,11 +62,12 @@ func (b *Broker) Forecasts() []predict.Forecast { return b.monitor.latest.Load()
 // History returns this node's record of the cluster's series and events.
 func (b *Broker) History() *history.Store { return b.monitor.history }
 
-// newMonitorHost also sets cfg.Monitor.
+// newMonitorHost opens the history in files and creates the alert senders. It also enables the monitor in
+// cfg.Monitor, with the state that the previous process saved.
 func newMonitorHost(cfg *broker.Config, files vfs.FS, log *slog.Logger) (*monitorHost, error) {
 	maxBytes := cfg.Broker.Int("pawl.history.max.bytes")
 	if space, err := vfs.SpaceOf(files); err == nil {
-		maxBytes = min(maxBytes, space.Total/128)
+		maxBytes = min(maxBytes, space.Total/128) // a small share of a small disk
 	}
 	m := &monitorHost{node: cfg.ID, log: log, history: history.New(files, maxBytes), unsaved: make(chan *health.Output, maxUnsaved)}
 	m.latest.Store(&monitorSnapshot{status: &health.Status{
@@ -118,12 +120,15 @@ func (m *monitorHost) publish(out *health.Output, forecasts []predict.Forecast) 
 	}
 }
 
-// run works until ctx ends, which must be after the last publish. inspect returns the parts
-// of a report that other components know.
+// run runs the alert senders, and saves each evaluation and then updates the host's report, until ctx ends.
+// That must be after the last publish. post passes events to the node, and inspect returns the parts of a
+// report that other components know.
 func (m *monitorHost) run(ctx context.Context, post func(...broker.Event), inspect func() health.HostReport) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	for _, s := range m.senders {
+		// The monitor repeats a webhook notification until a report confirms it. Alertmanager is refreshed
+		// regularly instead, and needs no confirmation.
 		var delivered func([]string)
 		if s == m.webhook {
 			delivered = func(ids []string) { m.post(post, func(r *health.HostReport) { r.Delivered = ids }) }
@@ -182,13 +187,14 @@ func (m *monitorHost) post(post func(...broker.Event), change func(*health.HostR
 	if change(&next); reflect.DeepEqual(next, m.report) {
 		return
 	}
+	// The report takes the form of a request that the node receives from itself.
 	payload, _ := json.Marshal(next) // cannot fail for this type
 	post(broker.Request{Request: wire.Request{Peer: m.node, Body: &wire.HealthReport{Node: m.node, Payload: payload}}})
 	m.report = next
-	m.report.Delivered = nil
+	m.report.Delivered = nil // each delivery is reported once
 }
 
-// hostReport returns what the monitor needs to know about the listeners.
+// hostReport returns the number of client connections, and the expiry and reload errors of the certificates.
 func (b *Broker) hostReport() (r health.HostReport) {
 	for _, l := range b.ListenerStats() {
 		if l.Name != security.PeerLabel && l.Name != wire.InternalListener {

@@ -15,9 +15,9 @@ import (
 // hosts in per-IP connection limits.
 const addressCheckTimeout = 3 * time.Second
 
-// checkReachability connects to each advertised address, and logs a warning for each that
-// fails. Success from this host proves little, but the check finds most mistakes: a name that
-// does not resolve, a wrong port, or a loopback address in a cluster of several hosts.
+// checkReachability connects to the addresses advertised to "clients" and "peers", and logs a warning for
+// each that fails. Success from this host proves little, but the check finds most mistakes: a name that does
+// not resolve, a wrong port, or a loopback address in a cluster of several hosts.
 func checkReachability(ctx context.Context, log *slog.Logger, advertised map[string]string, controllers []wire.Peer) {
 	limited, cancel := context.WithTimeout(ctx, addressCheckTimeout)
 	defer cancel()

@@ -45,7 +45,7 @@ func (c *Config) HTTPTLS() (*security.TLS, error) {
 // restart without it.
 func (b *Broker) watchNodePassword(ctx context.Context, log *slog.Logger) {
 	const checkEvery, warnEvery = time.Second, time.Hour
-	var stored bool
+	var stored bool // the credential has matched before, so its absence means that it was deleted
 	var warnedAt time.Time
 	for {
 		select {
@@ -88,7 +88,7 @@ func (b *Broker) Security() *security.Node { return b.security }
 // scramStore reads SCRAM credentials from the node's latest metadata image.
 type scramStore struct {
 	node        *observedNode
-	directoryID string
+	directoryID string // of the node's first data directory; see Decoy
 }
 
 // Lookup implements security.SCRAMStore.

@@ -90,20 +90,20 @@ func DefaultConfig(id metadata.NodeID) Config {
 
 // Broker is a running broker.
 type Broker struct {
-	identity  *Identity
+	identity  *Identity // the node's static description
 	log       *slog.Logger
 	logLevel  *logLevel
 	dirs      *dataDirs
 	dir       *host.Directory // the first of dirs
-	syncs     syncMeter
-	server    *tcp.Server
-	host      *host.Host
+	syncs     syncMeter       // latencies of disk syncs
+	server    *tcp.Server     // inbound connections
+	host      *host.Host      // the event loop and the I/O goroutines
 	listeners *[]tcp.Listener // for clients; a pointer keeps Broker comparable
 	limits    *connectionLimits
 	security  *security.Node
 	peers     peers
-	node      *observedNode
-	monitor   *monitorHost
+	node      *observedNode // the state machine, and its latest status for other goroutines
+	monitor   *monitorHost  // stores the monitoring history and delivers alerts
 	tape      *host.Tape    // the flight recorder's file, or nil
 	stopped   chan struct{} // closed once all goroutines have ended and the directories are released
 	err       error         // why it stopped; set before stopped is closed
@@ -112,9 +112,9 @@ type Broker struct {
 // peers holds the broker's connections to other nodes. It is zero for a single node without a
 // peer listener.
 type peers struct {
-	carrier  *peer.Carrier
+	carrier  *peer.Carrier // outbound connections
 	listener *net.TCPListener
-	self     wire.PeerHello
+	self     wire.PeerHello // how this node identifies itself in a peer handshake
 }
 
 // Start starts a broker and returns once it accepts connections. Client requests wait until it
@@ -143,8 +143,10 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	return b, nil
 }
 
+// start opens the listeners, starts the node on its event loop, and leaves the rest to the goroutine of run.
+// The steps fill in cfg.Node, so the node is created last.
 func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
-	cfg.Node.Quorum.JoinOnly = len(cfg.Cluster.BootstrapServers) > 0
+	cfg.Node.Quorum.JoinOnly = len(cfg.Cluster.BootstrapServers) > 0 // never bootstrap a new quorum
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
 		return err
 	}
@@ -203,6 +205,7 @@ func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
 	cfg.Node.Controllers, cfg.Node.PeerHost, cfg.Node.PeerPort = cfg.Cluster.Controllers, cfg.Cluster.Host, cfg.Cluster.Port
 	b.peers.self = wire.PeerHello{ClusterID: b.dir.ClusterID, Node: cfg.Node.ID, Version: cfg.Version,
 		Address: net.JoinHostPort(cfg.Cluster.Host, strconv.Itoa(int(cfg.Cluster.Port)))}
+	// The incarnation tells this process from others with the same node id.
 	rand.Read(b.peers.self.Incarnation[:]) // never fails
 	if b.peers.carrier, err = peer.New(cfg.Peer, b.peers.self, log); err == nil {
 		b.peers.carrier.Secure(b.security.Peer.Connect)
@@ -210,7 +213,8 @@ func (b *Broker) startPeers(cfg *Config, log *slog.Logger) (err error) {
 	return err
 }
 
-// run serves until the node stops.
+// run serves the listeners and runs the background tasks until the node stops. It then closes the
+// connections, the recording and the data directories.
 func (b *Broker) run(cfg Config, log *slog.Logger) {
 	defer close(b.stopped)
 	var served sync.WaitGroup
@@ -257,8 +261,9 @@ func (c *Config) advertised() map[string]string {
 	return addrs
 }
 
+// serve accepts connections on one listener until the server closes.
 func (b *Broker) serve(ctx context.Context, l tcp.Listener, log *slog.Logger) {
-	if l.Self == nil && l.Security.NeedsMetadata() {
+	if l.Self == nil && l.Security.NeedsMetadata() { // a client listener with SCRAM
 		// SCRAM logins would fail until the node has the metadata. Not accepting yet leaves them
 		// waiting in the listen backlog, as in Kafka.
 		select {
@@ -294,7 +299,7 @@ const drainTimeout = 5 * time.Second
 func (b *Broker) Shutdown() error {
 	b.host.Shutdown()
 	select {
-	case <-b.node.handedOver:
+	case <-b.node.handedOver: // the controller has moved the leaderships
 	case <-b.stopped:
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)

@@ -25,13 +25,13 @@ type Status struct {
 	Brokers    int // this and the next four count the whole cluster
 	Topics     int
 	Partitions int
-	Leaderless int // partitions without a leader
-	Moving     int // partitions that are being reassigned
-	Disk       vfs.Counts
-	OpenFiles  int // descriptors held for the data directory
+	Leaderless int        // partitions without a leader
+	Moving     int        // partitions that are being reassigned
+	Disk       vfs.Counts // syncs and bytes written
+	OpenFiles  int        // descriptors held for the data directory
 
-	Space             partition.DiskStatus
-	Connected         bool // the controller responds, if too slowly for a lease
+	Space             partition.DiskStatus // total and free disk space
+	Connected         bool                 // the controller responds, even if too slowly to grant a lease
 	FeatureLevel      metadata.FeatureLevel
 	OldestTransaction time.Duration // age of the oldest open transaction in a local replica
 }
@@ -60,11 +60,12 @@ func (b *Broker) NotReady() string {
 	}
 	duplicateAddr := ""
 	if b.peers.carrier != nil {
-		duplicateAddr = b.peers.carrier.Twin()
+		duplicateAddr = b.peers.carrier.Twin() // another process with this node's id, or ""
 	}
 	return notReady(s, duplicateAddr)
 }
 
+// notReady returns the reason that a status gives for not being ready, or "" if it gives none.
 func notReady(s Status, duplicateAddr string) string {
 	leaderless := "no active controller is known: a majority of the voters must be connected"
 	switch {
@@ -108,9 +109,10 @@ func (b *Broker) Health() Health {
 	return h
 }
 
-// UnsafeToRestart returns the reasons not to stop the node now: what would become unavailable
-// without it, but would not if the operator waited. The list is cut short after limit reasons,
-// and is empty if the node may be stopped.
+// UnsafeToRestart returns the reasons not to stop the node now: it is not serving, there is no controller, or
+// stopping it would cost the quorum its majority or take a partition below min.insync.replicas. It omits
+// risks that waiting cannot remove, such as that of a partition's only replica. The list is cut short after
+// limit reasons, and is empty if the node may be stopped.
 func (b *Broker) UnsafeToRestart(limit int) []string {
 	status, image, voters := b.node.snapshot()
 	return restartRisks(b.node.self, status, image, voters, limit)
@@ -122,7 +124,7 @@ func restartRisks(self metadata.NodeID, status Status, image metadata.Image, vot
 	} else if status.Leader == metadata.NoNode {
 		reasons = append(reasons, "there is no active controller, so this node could neither hand over its partitions nor rejoin")
 	}
-	isVoter, others := false, 0
+	isVoter, others := false, 0 // others counts the other voters that are active
 	for _, v := range voters {
 		if v == self {
 			isVoter = true
@@ -210,6 +212,7 @@ func (o *observedNode) Step(ev broker.Event) {
 	}
 	q := o.Node.Quorum()
 	now.Controller = q != nil && q.Leading()
+	// Fenced and the voters are recomputed only when the metadata has advanced.
 	changed := image.Offset() != o.image.Offset()
 	var voters []metadata.NodeID
 	if changed {

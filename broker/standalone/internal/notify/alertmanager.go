@@ -29,6 +29,7 @@ type postableAlert struct {
 func Alertmanager(base *url.URL, cluster string, log *slog.Logger) *Sender {
 	s := newSender("Alertmanager", base.JoinPath("api/v2/alerts"), log)
 	s.resend = alertmanagerResend
+	// Announced has all firing and recently resolved alerts, whether or not they were sent before.
 	s.source = func(out *health.Output) []health.Notification { return out.Announced }
 	s.body = func(batch []health.Notification) any {
 		alerts := make([]postableAlert, len(batch))

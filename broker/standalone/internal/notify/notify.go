@@ -29,26 +29,29 @@ const (
 	maxBackoff     = 30 * time.Second
 )
 
-// Sender delivers to one receiver.
+// Sender delivers to one receiver. A request can end in three ways. If it is accepted, its notifications are
+// done. If it fails, as with a timeout or a 5xx status, it is retried with backoff. If the receiver rejects
+// its body with a 4xx status, the offending notifications are set aside and retried rarely.
 type Sender struct {
-	name   string // without the URL's credentials, path and query, which may be secret
+	name   string // for messages; without the URL's credentials, path and query, which may be secret
 	url    string
 	client *http.Client
 	log    *slog.Logger
-	wake   chan struct{}
+	wake   chan struct{} // tells Run that Update was called
 
+	// source selects this receiver's notifications, and body turns a batch into the value to post as JSON.
 	source func(*health.Output) []health.Notification
 	body   func([]health.Notification) any
 	// resend is how often an accepted notification is repeated, or 0 for never.
 	resend time.Duration
 
 	// These belong to the goroutine of Run. Their keys are notification ids.
-	accepted map[string]time.Time
+	accepted map[string]time.Time // when the receiver last accepted each
 	rejected map[string]rejection
 
 	mu      sync.Mutex
-	current []health.Notification
-	err     error // of the last attempt
+	current []health.Notification // from the latest Update
+	err     error                 // of the last attempt
 }
 
 // rejection is a notification that the receiver has rejected in a request of its own.
@@ -107,7 +110,9 @@ func (s *Sender) Run(ctx context.Context, delivered func(ids []string)) {
 	}
 }
 
-// attempt reports whether the receiver has accepted or rejected all that was due.
+// attempt posts the notifications that are due, and then retries rejected ones. It returns false if a request
+// failed, so that Run must try again. A rejection does not count as that, but both set the error that Err
+// returns. Only the first error after a success is logged.
 func (s *Sender) attempt(ctx context.Context, delivered func([]string)) bool {
 	err := s.deliver(ctx, s.due(), delivered)
 	if err == nil {
@@ -129,8 +134,9 @@ func (s *Sender) attempt(ctx context.Context, delivered func([]string)) bool {
 	return err == nil
 }
 
-// deliver posts a batch. It splits one that the receiver rejects, so that neither the size
-// of the batch nor one notification in it holds up the others.
+// deliver posts a batch, and records its notifications as accepted or rejected. It splits a batch that the
+// receiver rejects, so that neither the size of the batch nor one notification in it holds up the others. It
+// returns an error only for a failure other than a rejection.
 func (s *Sender) deliver(ctx context.Context, batch []health.Notification, delivered func([]string)) error {
 	if len(batch) == 0 {
 		return nil
@@ -160,8 +166,9 @@ func (s *Sender) deliver(ctx context.Context, batch []health.Notification, deliv
 	return s.deliver(ctx, batch[len(batch)/2:], delivered)
 }
 
-// retryRejected posts the rejected notifications one by one, until one is rejected again. A
-// receiver that rejects everything therefore gets one retry per maxBackoff.
+// retryRejected posts the rejected notifications one by one, until one is not accepted. It does nothing
+// within maxBackoff of the latest rejection, so a receiver that rejects everything gets one retry per
+// maxBackoff.
 func (s *Sender) retryRejected(ctx context.Context, delivered func([]string)) error {
 	rejected := s.rejections()
 	if len(rejected) == 0 || time.Since(rejected[len(rejected)-1].at) < maxBackoff {
@@ -181,8 +188,8 @@ func (s *Sender) rejections() []rejection {
 	return slices.SortedFunc(maps.Values(s.rejected), func(a, b rejection) int { return a.at.Compare(b.at) })
 }
 
-// due returns the notifications to send, except rejected ones. It forgets those that are no
-// longer current.
+// due returns the notifications to send: those that were never accepted or are to be repeated, except
+// rejected ones. It also rebuilds s.accepted and s.rejected without those that are no longer current.
 func (s *Sender) due() (batch []health.Notification) {
 	s.mu.Lock()
 	current := s.current

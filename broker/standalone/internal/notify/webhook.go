@@ -23,6 +23,7 @@ var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 // Webhook returns a sender that posts each change of an alert once.
 func Webhook(u *url.URL, cluster string, node int32, log *slog.Logger) *Sender {
 	s := newSender("webhook", u, log)
+	// Undelivered has the changes whose delivery has not been confirmed to the monitor yet.
 	s.source = func(out *health.Output) []health.Notification { return out.Undelivered }
 	s.body = func(batch []health.Notification) any {
 		lines := make([]string, len(batch))
