@@ -19,20 +19,25 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file connects package security, which runs TLS and verifies SASL credentials, to the connection's
+// state machine (c.state), and limits the time that a new connection has to authenticate.
+
 // authentication bounds a connection's first authentication. It is guarded by Server.mu.
 type authentication struct {
 	entry   *list.Element // in listener.pending; nil unless it is in progress
 	timer   *time.Timer
-	aborted bool
+	aborted bool // abortAuthentication has closed the connection
 }
 
-// beginAuthentication starts the timeout. The caller holds Server.mu.
+// beginAuthentication adds the connection to its listener's pending authentications, and starts the timeout.
+// The caller holds Server.mu.
 func (c *conn) beginAuthentication() {
 	c.auth.entry = c.listener.pending.PushBack(c)
 	c.auth.timer = time.AfterFunc(c.listener.Security.Timeout, c.abortAuthentication)
 }
 
-// endAuthentication reports whether one was in progress. The caller holds Server.mu.
+// endAuthentication undoes beginAuthentication, and reports whether an authentication was in progress. The
+// caller holds Server.mu.
 func (c *conn) endAuthentication() bool {
 	if c.auth.entry == nil {
 		return false
@@ -43,14 +48,17 @@ func (c *conn) endAuthentication() bool {
 	return true
 }
 
-// noteEstablished stops the authentication timeout and counts a success once the connection is established.
-// The reader calls it with Server.mu held.
+// noteEstablished ends the authentication once the connection has completed all handshakes. It counts a
+// success, unless the connection is that of a peer that was allowed to use plaintext. The reader calls it
+// with Server.mu held.
 func (c *conn) noteEstablished() {
 	if c.state.Established() && c.endAuthentication() && !c.unsecured {
 		c.listener.stats.Authenticated++
 	}
 }
 
+// abortAuthentication closes the connection if it is still authenticating. It is called at the timeout, or
+// earlier to make room for a new connection.
 func (c *conn) abortAuthentication() {
 	c.s.mu.Lock()
 	pending := c.endAuthentication()
@@ -61,7 +69,8 @@ func (c *conn) abortAuthentication() {
 	}
 }
 
-// closeReason counts a failed authentication, and returns why the connection was closed.
+// closeReason returns why the connection was closed: the reader's error err, or a timeout if the
+// authentication was aborted. It also counts a failed authentication.
 func (c *conn) closeReason(err error) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
@@ -90,17 +99,20 @@ func (c *conn) auditFailedLogin(err error) {
 // advertise to this client.
 func (c *conn) secure(host string) error {
 	cfg, raw := c.listener.Security, c.socket
-	// A peer's limit is looked up here instead of in the accept loop, because that may wait for DNS.
+	// On the peer listener the per-address limit is looked up here instead of in the accept loop, because the
+	// lookup may wait for DNS. It applies only if the connection turns out to be a client's.
 	if c.isPeer {
 		c.perAddress, _ = c.listener.limitsOf(c.address)
 	}
+	// A secure peer listener may also admit plaintext, from all nodes or from some addresses. Peek at the
+	// frame length and the two bytes of the API key to tell which this connection uses.
 	if cfg.AllowPlaintext || cfg.PlaintextFrom != nil {
 		start, err := c.in.Peek(wire.PrefixSize + 2)
 		if err != nil {
 			return err
 		}
-		// A plaintext peer begins with a PeerHello frame, whose length starts with a zero byte. A TLS
-		// record never does.
+		// A plaintext peer begins with a PeerHello frame, whose length starts with a zero byte. A TLS record
+		// never does, and SASL begins with another key.
 		plaintext := start[0] == 0 && int16(binary.BigEndian.Uint16(start[wire.PrefixSize:])) == new(wire.PeerHello).Key()
 		if c.unsecured = plaintext && (cfg.AllowPlaintext || cfg.PlaintextFrom(c.address)); c.unsecured {
 			return nil
@@ -112,15 +124,19 @@ func (c *conn) secure(host string) error {
 	var principal wire.Principal
 	if cfg.Protocol.TLS() {
 		accepted, err := cfg.Handshake(raw)
-		if errors.Is(err, io.EOF) || err != nil && c.end.Load() { // a port check, or a shutdown
+		// A port check or a shutdown does not count as a failed login.
+		if errors.Is(err, io.EOF) || err != nil && c.end.Load() {
 			return err
 		} else if err != nil {
 			c.claimed = security.ClaimedPrincipal(err)
 			return fmt.Errorf("%w: TLS: %w", transport.ErrAuthentication, err)
 		}
+		// From here on all I/O goes through TLS. A nil c.tcp keeps the writer from using sendfile.
 		c.stream, c.tcp, c.in = accepted.Conn, nil, bufio.NewReaderSize(accepted.Conn, readBufferBytes)
+		// Without a configured address, advertise the name that the client asked for (SNI) instead of the
+		// local IP address, which the certificate may not list.
 		if principal = wire.Principal(accepted.Principal); c.listener.Port == 0 && accepted.ServerName != "" && len(accepted.ServerName) <= maxHostBytes {
-			host = accepted.ServerName // the certificate may not list the IP address
+			host = accepted.ServerName
 		}
 	}
 	var sasl *transport.SASL
@@ -130,19 +146,23 @@ func (c *conn) secure(host string) error {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
 	c.state.Secure(principal, host, sasl)
-	c.state.RestrictPeers(cfg.CheckPeer)
+	c.state.RestrictPeers(cfg.CheckPeer) // only a node's principal may complete the peer handshake
 	c.noteEstablished()
 	return nil
 }
 
 const maxHostBytes = 255
 
+// beginSASL starts a SASL exchange of package security, and adapts it for the state machine. previous is
+// wire.Anonymous unless this is a re-authentication.
 func (c *conn) beginSASL(mechanism string, previous wire.Principal) transport.SASLExchange {
 	exchange := c.listener.Security.Begin(mechanism, string(previous))
 	return func(message []byte) (transport.SASLStep, error) {
 		challenge, id, err := exchange(message)
 		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), NotClient: id.NotClient, Provisional: id.Provisional}
 		c.claimed = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
+		// The exchange may have blocked, so refresh lastRead, from which the state machine counts the
+		// lifetime. The lifetime is at least 1 ms, because zero would mean unlimited.
 		if c.lastRead = c.s.now(); !id.Expires.IsZero() {
 			step.Lifetime = max(time.Until(id.Expires).Round(time.Millisecond), time.Millisecond)
 		}

@@ -26,7 +26,9 @@ const (
 	maxPostBatch = 64
 )
 
-// conn connects a socket to its state machine.
+// conn connects a socket to its state machine, a transport.Conn. The reader goroutine (read) does what the
+// state machine asks for, and posts the resulting requests to the node's event loop. The writer goroutine
+// (writer.go) sends the responses.
 type conn struct {
 	s          *Server
 	id         uint64
@@ -35,12 +37,12 @@ type conn struct {
 	address    string // of the other side, without the port
 	acceptedAt clock.Instant
 	end        *atomic.Bool // set when its listener stops reading requests
-	isPeer     bool
+	isPeer     bool         // accepted on the peer listener
 
 	// The reader sets these before the first request.
 	stream    net.Conn        // the socket, or TLS over it
 	tcp       *net.TCPConn    // the stream, if it is a plain TCP socket
-	raw       syscall.RawConn // of tcp
+	raw       syscall.RawConn // of tcp, for sendfile and sendmsg
 	unsecured bool            // a plaintext peer on a secure listener
 	// perAddress is the connection limit of the remote address. It is set on accept for a client, and by
 	// the reader on the peer listener.
@@ -56,21 +58,23 @@ type conn struct {
 
 	// These fields belong to the reader.
 	in       *bufio.Reader
-	claimed  string // the principal of the latest login, even if that failed
-	lastRead clock.Instant
-	armed    clock.Instant  // the socket's read deadline
+	claimed  string         // the principal of the latest login, even if that failed
+	lastRead clock.Instant  // when the reader last stopped waiting; the state machine's current time
+	armed    clock.Instant  // the socket's read deadline, or clock.Never
 	events   []broker.Event // not posted yet
 }
 
+// close closes the connection and wakes its goroutines. Any goroutine may call it, and only the first call
+// has an effect.
 func (c *conn) close() {
 	c.s.mu.Lock()
 	first := c.state.Close()
 	if c.closed = true; first {
 		c.endAuthentication()
-		c.s.uncount(c)
+		c.s.uncount(c) // release its share of the connection limits
 	}
 	delete(c.s.conns, c.id)
-	c.s.unlock()
+	c.s.unlock() // also wakes the readers that waited for this connection's memory
 	if first {
 		c.socket.Close()
 		c.writable.Signal()
@@ -79,13 +83,13 @@ func (c *conn) close() {
 	}
 }
 
-// interrupt makes a blocked read return, after end was set.
+// interrupt makes a blocked read return, by setting a deadline in the past. The caller has set end.
 func (c *conn) interrupt() { c.socket.SetReadDeadline(time.Unix(1, 0)) }
 
 // read is the reader goroutine. host is the host name to advertise to this client.
 func (c *conn) read(host string) {
 	defer c.s.workers.Done()
-	err := c.secure(host)
+	err := c.secure(host) // TLS handshake and SASL setup
 	for err == nil {
 		switch c.state.Need() {
 		case transport.NeedInput:
@@ -96,7 +100,7 @@ func (c *conn) read(host string) {
 			err = c.step()
 		}
 	}
-	if c.end.Load() {
+	if c.end.Load() { // a shutdown still responds to the requests that were read
 		c.drain()
 	}
 	c.close()
@@ -111,8 +115,8 @@ func (c *conn) fill() error {
 	mayBlock := c.in.Buffered() == 0
 	if mayBlock {
 		c.postAll()
-		// Setting a deadline costs as much as decoding a small request, so it is never postponed. An
-		// outdated one fires and is then replaced.
+		// Setting a deadline costs as much as decoding a small request, so it is only ever moved earlier. If
+		// an outdated one fires, Expire below finds no timeout, and the next call sets the right one.
 		if at := c.state.Deadline(c.s.now()); at < c.armed {
 			c.armed = at
 			c.socket.SetReadDeadline(c.s.start.Add(time.Duration(at))) // the read reports a failure
@@ -138,6 +142,8 @@ func (c *conn) fill() error {
 	return c.state.Expire(c.lastRead)
 }
 
+// decode has the state machine decode a complete frame. A Produce request first takes a slot in
+// Server.decoders, which bounds the memory for decompression.
 func (c *conn) decode() (err error) {
 	defer func() {
 		if v := recover(); v != nil { // a request must not be able to stop the node
@@ -152,8 +158,10 @@ func (c *conn) decode() (err error) {
 	return c.state.Decode()
 }
 
-// step advances the state machine, which may yield a request for the node or a response of its own. It
-// blocks while the connection waits for admission or is throttled.
+// step advances the state machine, which may yield a request for the node or a response of its own.
+// NeedResume means that the connection must wait: for request memory, for earlier requests to complete, or
+// for a quota's mute to end. The first Step that finds this returns at once. The next call posts the requests
+// read so far, tries again, and blocks if nothing has changed.
 func (c *conn) step() error {
 	blocked := c.state.Need() == transport.NeedResume
 	if blocked || len(c.events) >= maxPostBatch {
@@ -176,8 +184,8 @@ func (c *conn) step() error {
 	return err
 }
 
-// awaitResume waits until the reader is signalled or no longer muted. The caller
-// holds Server.mu.
+// awaitResume waits until c.resumed is signalled. If a quota has muted the connection, Deadline is the end of
+// the mute, and a timer signals it then. The caller holds Server.mu.
 func (c *conn) awaitResume() {
 	if at := c.state.Deadline(c.lastRead); at != clock.Never {
 		defer time.AfterFunc(at.Sub(c.s.now()), func() {
@@ -209,7 +217,8 @@ func (c *conn) postAll() {
 	}
 }
 
-// report logs why the connection was closed.
+// report logs why the connection was closed: a failed login in the audit log, a fault of the other side as a
+// rate-limited warning, and anything else at debug level.
 func (c *conn) report(err error) {
 	attrs := []any{slog.String("address", c.socket.RemoteAddr().String()), slog.Any("err", err)}
 	peer := c.state.Peer()

@@ -45,12 +45,12 @@ type ListenerStats struct {
 type listener struct {
 	Listener
 	// end is set when the listener must stop reading requests.
-	end *atomic.Bool // Server.closing or Server.ended
+	end *atomic.Bool // Server.closing for a client listener, Server.ended for the peer listener
 
 	// These fields are guarded by Server.mu.
 	stats   ListenerStats
 	pending list.List // of the *conn that have yet to authenticate, oldest first
-	pacer   pacer
+	pacer   pacer     // for the listener's own limit on new connections per second
 }
 
 func (s *Server) newListener(cfg Listener) *listener {
@@ -73,10 +73,12 @@ func (s *Server) ListenerStats() (all []ListenerStats) {
 	return all
 }
 
-// pacer spaces events, and allows a burst of one second's worth.
+// pacer limits the rate of events, and allows a burst of one second's worth. due is when the events so far
+// would have ended if they had been evenly spaced.
 type pacer struct{ due clock.Instant }
 
-// delay returns how long the next event must wait. A rate of zero is unlimited.
+// delay records an event and returns how long it must wait, which is zero or negative within the burst. A
+// rate of zero is unlimited.
 func (p *pacer) delay(now clock.Instant, perSecond int) time.Duration {
 	if perSecond == 0 {
 		return 0
@@ -90,12 +92,15 @@ func (p *pacer) delay(now clock.Instant, perSecond int) time.Duration {
 // only queues.
 const evictAfter = time.Second
 
-// awaitTurn delays a new connection for the rate limits, and until its listener has room
-// for another unauthenticated one. Later connections wait in the kernel's backlog.
+// awaitTurn delays a new connection for the rate limits, and until its listener has room for another
+// unauthenticated one. To make room it closes the oldest that has taken longer than evictAfter. perSecond is
+// the rate that all client listeners share. It blocks the accept loop, so later connections wait in the
+// kernel's backlog.
 func (s *Server) awaitTurn(c *conn, perSecond int) {
 	l := c.listener
 	s.mu.Lock()
-	if !c.isPeer && s.checkLimits(c) != nil { // it must not delay or replace others
+	// A client above the connection limits is about to be rejected, and must not delay or replace others.
+	if !c.isPeer && s.checkLimits(c) != nil {
 		s.mu.Unlock()
 		return
 	}
@@ -111,6 +116,8 @@ func (s *Server) awaitTurn(c *conn, perSecond int) {
 	}
 }
 
+// oldestIfFull returns the oldest unauthenticated connection if the listener is at its limit of those, and
+// otherwise nil.
 func (s *Server) oldestIfFull(l *listener) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,7 +162,8 @@ func (s *Server) countClient(c *conn) {
 	s.byAddress[c.address]++
 }
 
-// uncount releases a closed connection. The caller holds mu.
+// uncount removes a closed connection from its listener's count and, if countClient has charged it, from that
+// of its address. The caller holds mu.
 func (s *Server) uncount(c *conn) {
 	if c.listener.stats.Open--; !c.counted {
 		return

@@ -13,12 +13,11 @@ const (
 	classesPerDoubling = 8
 )
 
-// framePool keeps the frames of Produce requests by size class. A reused frame needs
-// neither zeroing nor collecting.
+// framePool keeps the frames (request buffers) of Produce requests by size class. A reused frame needs
+// neither zeroing nor collecting. The zero value is empty.
 //
-// A frame may be put back only when nothing reads it any more: the node has released
-// it, or its response was sent without Response.InUse.
-// The zero framePool is empty.
+// A frame may be put back only when nothing reads it any more: the node has released it, or its response was
+// sent without Response.InUse, which marks a write that is still in progress.
 type framePool struct {
 	classes [(maxPooledShift - minPooledShift) * classesPerDoubling]sync.Pool
 }
@@ -29,6 +28,8 @@ func (p *framePool) classOf(size int) (class *sync.Pool, capacity int) {
 		return nil, size
 	}
 	shift := bits.Len(uint(size-1)) - 1 // size is in (2^shift, 2^(shift+1)]
+	// That range is divided into classesPerDoubling classes, each step bytes wide. steps counts from zero
+	// bytes, so it is at least classesPerDoubling, which the -1 in the index cancels.
 	step := 1 << shift / classesPerDoubling
 	steps := (size - 1) / step
 	return &p.classes[(shift-minPooledShift-1)*classesPerDoubling+steps], (steps + 1) * step
@@ -44,6 +45,7 @@ func (p *framePool) get(size int) []byte {
 	return make([]byte, size, capacity)
 }
 
+// put keeps a frame if its capacity is exactly that of a class, and drops any other, including nil.
 func (p *framePool) put(frame []byte) {
 	if class, capacity := p.classOf(cap(frame)); class != nil && capacity == cap(frame) {
 		class.Put(new(frame))

@@ -19,6 +19,8 @@ import (
 // descriptor. It holds the descriptor only while the socket accepts bytes, so a
 // stalled client pins neither a descriptor nor the space of a deleted file.
 func sendFile(tcp *net.TCPConn, sock syscall.RawConn, f vfs.File, pos, n int64) error {
+	// sock.Write calls the function again each time the socket becomes writable, until it returns true. The
+	// function cannot return an error, so it leaves it in failed.
 	var failed error
 	err := sock.Write(func(to uintptr) (done bool) {
 		err := vfs.WithOSFile(f, func(file *os.File) error {
@@ -63,7 +65,8 @@ func sendSome(to, from int, pos, n *int64) (done bool, err error) {
 	return true, nil
 }
 
-// writeAll writes p. more tells the kernel that something follows.
+// writeAll writes p. If more is set, it tells the kernel that more data follows (MSG_MORE), so that p can
+// share a packet with it. sock is the raw form of tcp.
 func writeAll(tcp *net.TCPConn, sock syscall.RawConn, p []byte, more bool) error {
 	if !more {
 		_, err := tcp.Write(p)

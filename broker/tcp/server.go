@@ -34,35 +34,36 @@ var ErrClosed = errors.New("server closed")
 type Server struct {
 	cfg      Config
 	log      *slog.Logger
-	limited  limitedLog
-	start    time.Time // instant zero
-	post     func(...broker.Event)
-	pool     framePool
-	decoders chan struct{} // one slot per processor; bounds decompression memory
-	closing  atomic.Bool   // client requests are no longer read
-	ended    atomic.Bool   // nor are peer requests
-	workers  sync.WaitGroup
+	limited  limitedLog            // log with a rate limit, for warnings that clients can cause
+	start    time.Time             // the time of clock.Instant 0
+	post     func(...broker.Event) // passes events to the node's event loop
+	pool     framePool             // reusable request buffers
+	decoders chan struct{}         // one slot per processor; bounds decompression memory
+	closing  atomic.Bool           // client requests are no longer read
+	ended    atomic.Bool           // peer requests are no longer read
+	workers  sync.WaitGroup        // the readers and writers of all connections
 
-	// mu is never held during I/O, decoding or copying.
+	// mu guards this group of fields. It is never held during I/O, decoding or copying.
 	mu        sync.Mutex
-	state     *transport.Server
+	state     *transport.Server // the state machine: admission control and response order
 	listeners map[*listener]struct{}
-	byAddress map[string]int   // open client connections
-	pacer     pacer            // of all client listeners
+	byAddress map[string]int   // number of open client connections by IP address
+	pacer     pacer            // limits the rate of new connections on all client listeners
 	conns     map[uint64]*conn // open connections
-	lastConn  uint64
-	audit     audit.Log
-	changed   sync.Cond // a connection or listener was closed
+	lastConn  uint64           // the latest connection id
+	audit     audit.Log        // builds the audit lines of failed logins
+	changed   sync.Cond        // a connection or listener was closed
 
-	// These fields belong to the event loop.
-	released []wire.Caller // since the last Flush
-	replies  []reply       // since the last Flush
-	writable []*conn
+	// These fields belong to the event loop, and each Flush empties them.
+	released []wire.Caller // arguments of Release
+	replies  []reply       // arguments of Reply
+	writable []*conn       // connections whose writers Flush must wake
 }
 
 func (s *Server) now() clock.Instant { return clock.Instant(time.Since(s.start)) }
 
-// unlock wakes the readers that may continue, and releases mu.
+// unlock releases mu, after waking the readers that the state machine has resumed. It replaces mu.Unlock
+// after any call that may have freed request memory or completed a request.
 func (s *Server) unlock() {
 	for id, ok := s.state.Resumed(); ok; id, ok = s.state.Resumed() {
 		if c := s.conns[id]; c != nil {
@@ -170,6 +171,7 @@ func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 // acceptPause is the delay before Accept is retried, so that descriptors can be freed.
 const acceptPause = 10 * time.Millisecond
 
+// newConn returns a connection for socket, and the description of it that the state machine needs.
 func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, e transport.Endpoint, err error) {
 	c = &conn{
 		s: s, listener: l, socket: socket, stream: socket, end: l.end, isPeer: l.Self != nil,
@@ -183,12 +185,16 @@ func (s *Server) newConn(socket net.Conn, l *listener) (c *conn, e transport.End
 		c.address = addr.IP.String()
 	}
 	e = transport.Endpoint{Self: l.Self, Listener: l.Security.Name, Host: l.Host, Port: l.Port, RemoteHost: c.address, Alloc: s.pool.get, AdmitClient: c.admitClient}
+	// Without an advertised address, use the one that the client connected to.
 	if addr, ok := socket.LocalAddr().(*net.TCPAddr); ok && l.Port == 0 {
 		e.Host, e.Port = addr.IP.String(), int32(addr.Port)
 	}
 	return c, e, err
 }
 
+// accept applies the limits to a new connection and starts its reader and writer. It may block for the rate
+// limits. A connection on the peer listener is exempt from the client limits until it turns out to be a
+// client's (admitClient).
 func (s *Server) accept(socket net.Conn, l *listener) error {
 	c, e, err := s.newConn(socket, l)
 	if err != nil {
@@ -237,7 +243,8 @@ func (s *Server) Reply(to wire.Caller, resp wire.Response) {
 	s.replies = append(s.replies, reply{to, resp})
 }
 
-// Release implements broker.Releaser. Only the event loop calls it.
+// Release implements broker.Releaser: the node no longer needs the buffer of the pending Produce request c,
+// so Flush may reuse it. Only the event loop calls it.
 func (s *Server) Release(c wire.Caller) { s.released = append(s.released, c) }
 
 // Flush hands the responses to their connections and wakes each writer once.
@@ -254,6 +261,8 @@ func (s *Server) Flush() {
 	s.writable, s.replies = s.writable[:0], s.replies[:0]
 }
 
+// deliver passes the queued releases and responses to the state machine, and collects in s.writable the
+// connections that now have a response to send.
 func (s *Server) deliver() {
 	s.mu.Lock()
 	defer s.unlock()
@@ -262,7 +271,7 @@ func (s *Server) deliver() {
 	}
 	s.released = s.released[:0]
 	for _, r := range s.replies {
-		if r.resp.Mute > 0 {
+		if r.resp.Mute > 0 { // a quota suspends the connection's further requests (KIP-219)
 			s.state.Mute(r.caller, r.resp.Mute, s.now())
 		}
 		if s.state.Reply(r.caller, r.resp) {
@@ -288,6 +297,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	left := s.state.Usage().Clients
 	s.mu.Unlock()
+	// This second call only lists the client connections that are still open.
 	for _, c := range s.stopReading(&s.closing) {
 		c.close()
 	}
@@ -308,8 +318,8 @@ func (s *Server) Close() {
 	s.workers.Wait()
 }
 
-// stopReading closes the listeners that the flag end governs, and stops the readers of
-// their connections. It returns those connections.
+// stopReading sets end, which is s.closing for the client listeners or s.ended for the peer listener. It
+// closes those listeners, stops the readers of their connections, and returns the connections.
 func (s *Server) stopReading(end *atomic.Bool) []*conn {
 	s.mu.Lock()
 	end.Store(true)

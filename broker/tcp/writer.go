@@ -16,6 +16,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file sends responses. They are encoded into a wire.Frame, which has bytes and holes. A hole stands
+// for a region of a log file (the records of a Fetch response), which is read only when it is sent.
+
 const (
 	// sendfileFrom is the region size from which sendfile is cheaper than a read and a copy.
 	sendfileFrom = 16 << 10 // bytes
@@ -38,13 +41,14 @@ func (c *conn) write() {
 	for responses := c.take(nil); len(responses) > 0; responses = c.take(responses) {
 		err := w.send(responses)
 		c.s.mu.Lock()
-		last := c.state.Sent(responses)
+		last := c.state.Sent(responses) // last means that a response asks to close the connection
 		c.s.unlock()
 		if c.end.Load() {
-			c.resumed.Signal() // for drain
+			c.resumed.Signal() // during a shutdown, the reader waits in drain for the responses to be sent
 		}
 		if err != nil {
 			c.s.log.Debug("failed to send response", slog.String("address", c.socket.RemoteAddr().String()), slog.Any("err", err))
+			// The disk failed to read a region, which the node must learn.
 			if e := (*storage.RegionError)(nil); errors.As(err, &e) {
 				c.s.post(broker.ReadFailed{RegionError: e})
 			}
@@ -55,7 +59,8 @@ func (c *conn) write() {
 	}
 }
 
-// take waits for responses to send. It returns none once the connection is closed.
+// take waits for responses to send, and returns them in the memory of spare. It returns none once the
+// connection is closed.
 func (c *conn) take(spare []transport.Response) []transport.Response {
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
@@ -68,11 +73,13 @@ func (c *conn) take(spare []transport.Response) []transport.Response {
 // writer sends the responses of one connection.
 type writer struct {
 	c        *conn
-	frame    wire.Frame
-	gathered []byte    // to be written next
-	deadline time.Time // the socket's write deadline
+	frame    wire.Frame // encoded responses that have not been sent
+	gathered []byte     // frame bytes joined with copied regions, to be written next; set only in flush
+	deadline time.Time  // the socket's write deadline
 }
 
+// send encodes responses and writes them, several at a time. It then returns the buffers of their Produce
+// requests to the pool.
 func (w *writer) send(responses []transport.Response) error {
 	for i := range responses {
 		err := responses[i].AppendTo(&w.frame)
@@ -105,13 +112,14 @@ func (w *writer) flush() error {
 	return err
 }
 
-// sendFrame writes the frame's bytes with its holes filled. A hole is a region of a log file. Large ones
-// are sent with sendfile where possible, and the others are copied into w.gathered.
+// sendFrame writes the frame's bytes with its holes filled. Large regions are sent with sendfile where
+// possible, and the others are copied into w.gathered.
 func (w *writer) sendFrame() error {
 	f, at := &w.frame, 0
 	for _, h := range f.Holes {
-		head := f.Bytes[at:h.At]
+		head := f.Bytes[at:h.At] // the bytes between the previous hole and this one
 		at = h.At
+		// sendfile needs a plain TCP socket, without TLS, and a file of the operating system.
 		if w.c.tcp == nil || h.Region.Len < sendfileFrom || !hasDescriptor(h.Region.File) {
 			w.gathered = append(w.gathered, head...)
 			if err := w.copyRegion(h.Region); err != nil {
@@ -119,6 +127,7 @@ func (w *writer) sendFrame() error {
 			}
 			continue
 		}
+		// Write everything that precedes the region, and then the region itself.
 		if len(w.gathered) > 0 {
 			w.gathered = append(w.gathered, head...)
 			head = w.gathered
@@ -150,6 +159,7 @@ func hasDescriptor(f vfs.File) bool {
 func (w *writer) copyRegion(r storage.Region) error {
 	for r.Len > 0 {
 		piece := r
+		// Fill the buffer, but read at least one byte if the frame's own bytes have already filled it.
 		piece.Len = min(r.Len, int64(max(gatherBytes-len(w.gathered), 1)))
 		var err error
 		if w.gathered, err = transport.AppendRegion(w.gathered, piece); err != nil {

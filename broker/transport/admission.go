@@ -8,11 +8,16 @@ import (
 
 // This file is admission control: it bounds the memory that client requests hold.
 
-// poolID names a part of Config.RequestMemory. A request reserves its wire.Cost from one of the first
-// three pools before it is read, and its wire.Growth from decodePool before it is decoded. The fixed order
-// prevents deadlock. Small requests have their own pools, so that large ones whose bodies never arrive
-// cannot block them, and small produces cannot block other small requests. waitPool accounts for requests
-// that wait for other nodes after their frames were freed; no request queues for it.
+// poolID names a part of Config.RequestMemory. A request reserves memory in two steps, always in this order,
+// which prevents deadlock:
+//   - Before its body is read, it reserves its cost (wire.Cost: the frame and a fixed overhead, and for a
+//     small frame its decoded form too) from smallPool, smallProducePool or framePool.
+//   - Before it is decoded, it reserves its growth (wire.Growth: the most that decoding a large frame can
+//     add) from decodePool.
+//
+// Small requests have their own pools, so that large ones whose bodies never arrive cannot block them, and
+// small produces cannot block other small requests. waitPool accounts for requests that wait for other nodes
+// after their frames were freed; no request queues for it.
 type poolID uint8
 
 const (
@@ -68,10 +73,11 @@ func (a *admission) poolFor(cost int64, produce bool) poolID {
 	return framePool
 }
 
-// acquire reserves bytes of a pool, or the whole pool if it is smaller, for the request that c is reading.
-// It reports whether c holds the reservation. If not, c is queued, and resumed once it does.
+// acquire reserves bytes of a pool, or the whole pool if it is smaller, for the request that c is reading. It
+// reports whether c holds the reservation. If not, c is queued, and resumed once release has granted it. The
+// caller then repeats the call.
 func (a *admission) acquire(c *Conn, id poolID, bytes int64) bool {
-	if c.reserved[id] > 0 || c.queued {
+	if c.reserved[id] > 0 || c.queued { // a repeated call
 		return !c.queued
 	}
 	p := &a.pools[id]
@@ -102,9 +108,10 @@ func (a *admission) release(held charge) {
 	}
 }
 
-// settle shrinks c's reservation to what the decoded request needs, and returns it as the request's
-// charge.
+// settle shrinks c's reservation to the cost and growth that the decoded request still needs, and releases
+// the rest. It returns what remains as the request's charge, which the caller must release later.
 func (a *admission) settle(c *Conn, cost, growth int64) charge {
+	// cost is offered to all three pools. c has reserved from only one, so the minimum is zero in the others.
 	held, surplus := charge{smallPool: cost, smallProducePool: cost, framePool: cost, decodePool: growth}, c.reserved
 	for id := range held {
 		held[id] = min(held[id], surplus[id])

@@ -16,13 +16,13 @@ type Config struct {
 	// InFlight is how many requests of one client connection may await a
 	// response. Further requests are not read.
 	InFlight int
-	// RequestMemory is how many bytes all client requests may hold, from before
-	// the body is read until the response is sent: one half for frames, a quarter
-	// for their decoded form, an eighth for small requests, and a sixteenth each for
-	// small produces and for requests that wait for followers. The last part can be
-	// exceeded by the requests already admitted and one more per connection. It
-	// excludes connection buffers and decompression, which takes up to 64 MiB per
-	// processor and one MaxDecompressed.
+	// RequestMemory is how many bytes all client requests may hold, from before the body is read until the
+	// response is sent. It is divided into one half for frames, a quarter for their decoded form, an eighth
+	// for small requests, and a sixteenth each for small produces and for requests that wait for followers.
+	// That last sixteenth can be exceeded, by the requests already admitted and one more per connection.
+	//
+	// The limit does not cover connection buffers, or decompression, which takes up to 64 MiB per processor
+	// and one MaxDecompressed.
 	RequestMemory int64
 	// IdleTimeout is how long a client connection may be unused. Kafka:
 	// connections.max.idle.ms.
@@ -51,7 +51,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// LinkConfig limits outbound links. All values must be positive.
+// LinkConfig limits links, which are the outbound connections to other nodes. All values must be positive.
 type LinkConfig struct {
 	// DialTimeout is the time allowed for connecting, and again for the handshake.
 	DialTimeout time.Duration
@@ -63,8 +63,9 @@ type LinkConfig struct {
 	MinBackoff, MaxBackoff time.Duration
 	// RefusedBackoff is the delay after a failed handshake.
 	RefusedBackoff time.Duration
-	// TwinBackoff is how long a host waits to confirm a report of a duplicate
-	// node id. It exceeds the time for which a dead process counts as live.
+	// TwinBackoff is how long a host waits before it confirms a peer's report that another process uses this
+	// node's id. It exceeds the time for which a peer still takes a dead process for live, so that a node's
+	// own predecessor is not reported.
 	TwinBackoff time.Duration
 	// MaxOpen is how many calls may await a response; more fail at once.
 	MaxOpen int

@@ -16,35 +16,41 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// phase selects how a connection's frames are handled. Frames of a handshake
-// phase are small, share one deadline and, except for ApiVersions, never reach
-// the node or its recording.
+// phase selects how a connection's frames are handled. The first two are handshake phases. Their frames are
+// small, share one deadline and, except for ApiVersions, never reach the node or its recording.
 type phase uint8
 
 const (
-	phaseHello phase = iota // expects a peer's hello
-	phaseSASL               // authenticates a client, or a peer before its hello
-	phaseClient
-	phasePeer
+	phaseHello  phase = iota // expects a hello, the frame with which another node identifies itself
+	phaseSASL                // authenticates a client, or a peer before its hello
+	phaseClient              // serves a Kafka client, under admission control
+	phasePeer                // serves another node, without admission control
 )
 
 func (p phase) handshake() bool { return p < phaseClient }
 
 // Conn is one inbound connection. After any error the host calls Close.
+//
+// A client's frame passes through these stages, and Need tells the reader which call is next:
+//   - Filled receives the header, and Step reserves the memory for the frame.
+//   - Filled receives the body. For a large frame, Step then reserves the memory for decoding it.
+//   - Decode decodes it, and Step hands the request to the host for the node.
+//
+// Frames of peers and of handshakes skip the reservations.
 type Conn struct {
 	server   *Server
 	id       uint64
 	endpoint Endpoint
 
 	// These fields belong to the reader.
-	input
+	input     // the frame that is arriving: need, header, received, size and frame
 	phase     phase
-	peer      metadata.NodeID
-	context   wire.RequestContext
-	cost      int64 // bytes to reserve before the next step: reading the frame, or decoding it
-	decoded   bool
+	peer      metadata.NodeID     // wire.NoPeer before phasePeer
+	context   wire.RequestContext // the listener, host and principal that each request carries
+	cost      int64               // bytes to reserve before the next step: reading the frame, or decoding it
+	decoded   bool                // the current frame is decoded into request or response
 	request   broker.Request
-	response  *wire.Response // if decoding has already rejected the request
+	response  *wire.Response // set if decoding has produced the response, as for SASL or a rejection
 	deadline  clock.Instant  // zero until the reader waits
 	rejected  error          // why the handshake failed
 	sasl      saslSession
@@ -52,16 +58,16 @@ type Conn struct {
 	checkPeer func(principal string) error // nil if any principal may be a peer
 
 	// These fields are shared between goroutines, under the host's mutex.
-	controller controllerClient
-	reserved   charge // memory held by the request being read
-	queued     bool   // waiting in a pool's queue for memory
-	throttled  bool   // waiting because of Server.inFlightLimit
-	pending    pendingRequests
-	sending    int  // responses between Take and Sent
-	finished   bool // the last response was taken
+	controller controllerClient // state of a Kafka client on the peer listener
+	reserved   charge           // memory held by the request being read
+	queued     bool             // waiting in a pool's queue for memory
+	throttled  bool             // waiting because of Server.inFlightLimit
+	pending    pendingRequests  // requests whose responses have not been taken
+	sending    int              // responses between Take and Sent
+	finished   bool             // the last response was taken
 	closed     bool
-	lastHeard  clock.Instant
-	mutedUntil clock.Instant
+	lastHeard  clock.Instant // when the last frame was handled
+	mutedUntil clock.Instant // a quota allows no new request before this time (KIP-219)
 }
 
 // Peer returns the node at the other end, or wire.NoPeer.
@@ -80,12 +86,13 @@ func (c *Conn) Filled(n int) (err error) {
 	}
 	c.received += n
 	switch {
-	case n == 0 || c.received < wire.PrefixSize:
+	case n == 0 || c.received < wire.PrefixSize: // the frame's length has not arrived
 	case c.received <= headerSize:
 		return c.checkHeader()
 	case c.complete():
 		c.need = NeedDecode
 		if c.phase == phaseClient {
+			// Growth is the memory that decoding may add. If there is any, Step must reserve it first.
 			if c.cost, err = wire.Growth(c.frame); c.cost > 0 {
 				c.need = NeedStep
 			}
@@ -104,18 +111,20 @@ func (c *Conn) checkHeader() (err error) {
 	case phaseSASL:
 		limit = c.sasl.cfg.MaxFrameBytes
 	}
+	// Before the first request, recognize a client that speaks TLS or HTTP to this port.
 	if c.pending.total == 0 {
 		if err := wire.Hello(c.header[:]); err != nil {
 			return err
 		}
 	}
 	sizeOf := wire.FrameSize
-	if c.sasl.raw {
+	if c.sasl.raw { // after SaslHandshake version 0, tokens come without a Kafka header
 		sizeOf = rawTokenSize
 	}
 	if c.size, err = sizeOf(c.header[:], limit); err != nil || c.received < headerSize {
 		return err
 	}
+	// On the peer listener, the API key tells a Kafka client from a node, and restricts the client's APIs.
 	if c.endpoint.Self != nil && c.phase != phasePeer {
 		if err := c.checkPeerListenerKey(); err != nil {
 			return err
@@ -124,7 +133,7 @@ func (c *Conn) checkHeader() (err error) {
 	c.restartTimer()
 	switch c.phase {
 	case phaseSASL:
-		err = c.sasl.admit(c.key())
+		err = c.sasl.admit(c.key()) // only the APIs of authentication are allowed
 	case phaseClient:
 		c.need = NeedStep
 		c.cost, err = wire.CostWithin(c.header[wire.PrefixSize:], c.size, c.server.cfg.RequestMemory)
@@ -148,29 +157,30 @@ func (c *Conn) Decode() (err error) {
 	return err
 }
 
-// Step admits or dispatches the current frame, and reports whether it has set
-// *out to a request for the node. The connection may become Writable.
+// Step reserves memory for the current frame or, once it is decoded, dispatches it and moves on to the next.
+// It reports whether it has set *out to a request for the node. The connection may become Writable.
 func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error) {
 	switch {
 	case c.closed:
 		return false, cmp.Or(c.rejected, ErrClosed)
-	case c.rejected != nil && !c.decoded:
+	case c.rejected != nil && !c.decoded: // the rejection is being sent, and nothing more is read
 		return false, nil
-	case c.awaitsClientLimits():
+	case c.awaitsClientLimits(): // a Kafka client on the peer listener has not been counted yet
 		return false, c.admitControllerClient()
 	case !c.decoded:
 		c.need = c.admit(now)
 		return false, nil
 	}
-	if err := c.checkExpiry(now); err != nil {
+	if err := c.checkExpiry(now); err != nil { // of the SASL session
 		return false, err
 	}
 	if c.phase == phaseHello {
 		c.acceptHello(now)
 	} else {
 		ok, err = c.dispatch(out)
-		// Count a client of the peer listener as soon as it has authenticated. Otherwise it could stay
-		// idle and escape the connection limits.
+		// advanceSASL changes the phase if this frame has begun or completed an authentication. Count a
+		// client of the peer listener as soon as it has authenticated. Otherwise it could stay idle and
+		// escape the connection limits.
 		if c.advanceSASL(now); err == nil && c.awaitsClientLimits() {
 			err = c.admitControllerClient()
 		}
@@ -188,10 +198,12 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 func (c *Conn) admit(now clock.Instant) Need {
 	a := &c.server.admission
 	switch c.unmuteAt = 0; {
-	case c.complete():
+	case c.complete(): // the body has arrived, and needs memory for decoding
 		if a.acquire(c, decodePool, c.cost) {
 			return NeedDecode
 		}
+	// Only the header has arrived. A mute and the in-flight limit hold back a request only if it has neither
+	// queued for memory nor been granted any, because a grant must not sit unused.
 	case now < c.mutedUntil && !c.queued && c.reserved == charge{}:
 		c.unmuteAt = c.mutedUntil
 	case !c.queued && c.reserved == charge{} && c.pending.len() >= c.server.inFlightLimit():
@@ -208,9 +220,12 @@ func (c *Conn) admit(now clock.Instant) Need {
 func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
 	r := &c.request
 	r.Caller, r.Host, r.Port = wire.Caller{Conn: c.id, Seq: math.MaxUint64}, c.endpoint.Host, c.endpoint.Port
+	// A one-way request gets no response, so it is not pending and keeps the placeholder Seq.
 	if c.response != nil || !wire.OneWay(r.Body) {
 		p := pendingRequest{correlation: r.Correlation, forwarded: r.Forwarded}
 		if c.phase == phaseClient {
+			// Keep only the memory that the decoded request needs. stateBytes is the part that remains if the
+			// frame of a Produce is freed while the request waits for replication.
 			cost, growth := r.Held()
 			p.stateBytes = cost + growth
 			if p.held = c.server.admission.settle(c, cost, growth); c.IsProduce() {
@@ -264,9 +279,10 @@ func (c *Conn) Deadline(now clock.Instant) clock.Instant {
 	switch cfg := &c.server.cfg; {
 	case c.unmuteAt != 0:
 		return c.unmuteAt
+	// No timeout runs while the connection waits for this node, or between the requests of a peer.
 	case c.need != NeedInput, c.phase == phasePeer && c.received == 0:
 		return clock.Never
-	case c.deadline != 0:
+	case c.deadline != 0: // a timeout is already running
 	case c.phase == phaseClient && c.received == 0:
 		c.deadline = after(now, cfg.IdleTimeout)
 	default:
@@ -296,7 +312,7 @@ func (c *Conn) Expire(now clock.Instant) error {
 	case c.Idle():
 		return ErrIdle
 	}
-	c.restartTimer()
+	c.restartTimer() // the connection is not idle, so it gets a new timeout
 	return nil
 }
 
@@ -308,7 +324,7 @@ func (c *Conn) Close() bool {
 		return false
 	}
 	s := c.server
-	if c.closed = true; c.endpoint.Self == nil {
+	if c.closed = true; c.endpoint.Self == nil { // Self is set only on the peer listener
 		s.clients--
 	} else {
 		s.peers--
@@ -317,6 +333,6 @@ func (c *Conn) Close() bool {
 	}
 	s.admission.cancel(c)
 	s.admission.release(c.pending.abandon())
-	s.forgetIfDrained(c)
+	s.forgetIfDrained(c) // the server keeps c while a Produce is pending
 	return true
 }

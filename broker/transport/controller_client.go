@@ -24,7 +24,8 @@ const (
 // controller's client APIs, and cannot become a peer.
 type controllerClient struct {
 	detected bool // the connection has sent ApiVersions; only the reader uses this field
-	// These fields are set once it is counted in Server.controllerClients.
+	// These fields are set once it is counted in Server.controllerClients. A privileged principal is a
+	// node's or a super user.
 	counted, privileged bool
 	principal           wire.Principal
 }
@@ -35,6 +36,7 @@ type controllerClients struct {
 	byUser             map[wire.Principal]int // connections of each unprivileged principal
 }
 
+// add counts a client, or returns ErrLimit if that would exceed a limit.
 func (n *controllerClients) add(c controllerClient) error {
 	switch {
 	case c.privileged && n.privileged < maxControllerClients:
@@ -68,15 +70,16 @@ func (n *controllerClients) remove(c controllerClient) {
 // limited to the controller's APIs.
 func (c *Conn) checkPeerListenerKey() error {
 	switch key := c.key(); {
-	case c.sasl.raw:
+	case c.sasl.raw: // a SASL token without a Kafka header has no API key
 	case c.controller.detected && !api.OnControllerListener(key):
 		return fmt.Errorf("%w: %s (key %d) is not served on the controller listener; use a client listener", wire.ErrUnsupportedVersion, key.Name(), key)
 	case key == kmsg.ApiVersions && c.phase.handshake():
 		c.controller.detected, c.sasl.client, c.context.Listener = true, true, wire.ControllerListener
+		// The connection may already have logged in with a credential that is valid only for nodes.
 		if err := c.sasl.granted.NotClient; err != nil {
 			return fmt.Errorf("%w: %w", ErrAuthentication, err)
 		}
-		if c.phase == phaseHello {
+		if c.phase == phaseHello { // a client sends no hello
 			c.phase = phaseClient
 		}
 	}
