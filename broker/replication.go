@@ -18,20 +18,24 @@ func (rc replicationComponent) nextWake() clock.Instant { return rc.node.cluster
 
 func (rc replicationComponent) wake(clock.Instant) { rc.node.sendProgress() }
 
-// flush does nothing, because flushReplication runs with the rest of the table's output.
+// flush does nothing, because Node.flushPartitions calls flushReplication when it drains the table's output.
 func (rc replicationComponent) flush() bool { return false }
 
+// response passes the controller's AlterPartition response, or the call's error, to the partitions that
+// proposed the ISR changes.
 func (rc replicationComponent) response(r PeerReply) {
 	n := rc.node
 	resp, _ := r.Response.(*kmsg.AlterPartitionResponse)
 	n.cluster.pendingISRChanges.Altered(n.table, uint64(r.Call), resp, r.Err, n.moment(), &n.out)
 }
 
-// flushReplication passes the table's replication output to the fetcher, the membership, the
-// controller and other brokers. It reports whether flush needs another pass.
+// flushReplication passes the table's replication output to the fetcher, the membership state machine
+// (c.member), the controller and other brokers. It reports whether that may have produced further output, in
+// which case Node.flush drains all components again.
 func (n *Node) flushReplication() bool {
 	c, out := &n.cluster, &n.out
 	busy := len(out.AlterISR)+len(out.Follow)+len(out.Progress) > 0
+	// Each Follow tells the fetcher from which leader and offset to fetch a partition.
 	for _, f := range out.Follow {
 		c.fetcher.Follow(fetcher.Follow(f), n.env.Clock.Now())
 	}
@@ -44,6 +48,7 @@ func (n *Node) flushReplication() bool {
 		n.send(m.To, m.Req)
 	}
 	out.Follow, out.Progress, out.Checks, out.Repairs = out.Follow[:0], out.Progress[:0], nil, nil
+	// The membership reports corrupt logs to the controller, since they can neither lead nor be in sync.
 	if len(out.Damaged) > 0 {
 		busy = true
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
@@ -56,6 +61,9 @@ func (n *Node) flushReplication() bool {
 		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)
 		out.Candidacies = nil
 	}
+	// Ask builds one AlterPartition request for all ISR proposals, and Altered takes its outcome. The request
+	// goes to the active controller, which is the leader of the metadata log. If there is none, the proposals
+	// fail at once.
 	if proposals := out.AlterISR; len(proposals) > 0 {
 		out.AlterISR = nil
 		seq, req := c.pendingISRChanges.Ask(n.cfg.ID, c.member.Epoch(), proposals)
@@ -80,7 +88,7 @@ func (q *progressQueue) nextWake() clock.Instant {
 	if len(q.pending) == 0 {
 		return clock.Never
 	}
-	return 0
+	return 0 // in the past, so the Wake is due at once
 }
 
 // queueProgress adds to the queue. A message carries one broker epoch, so progress that was queued under
@@ -94,6 +102,7 @@ func (n *Node) queueProgress(progress []partition.ProgressTo) {
 	q.pending = append(q.pending, progress...)
 }
 
+// sendProgress empties the queue into one message for each leader.
 func (n *Node) sendProgress() {
 	q := &n.cluster.progress
 	for _, r := range partition.Reports(n.cfg.ID, q.epoch, q.pending) {
@@ -118,6 +127,7 @@ func (fc fetcherComponent) response(r PeerReply) {
 	c.fetcher.Answer(r.From, uint64(r.Call), fetched, r.Err, fc.node.env.Clock.Now(), &c.fetcherOut)
 }
 
+// flush sends the fetcher's requests, and passes the partition data that it has received to the table.
 func (fc fetcherComponent) flush() bool {
 	n := fc.node
 	c := &n.cluster

@@ -22,17 +22,22 @@ func handle[R kmsg.Request](h func(*Node, *Request, R)) {
 	handlers.Register(api.KeyOf[R](), func(n *Node, r *Request) { h(n, r, r.Body.(R)) })
 }
 
-// request dispatches a request if the node's phase and the feature level allow it.
-// Client requests wait while the node starts.
+// request dispatches a request if the node's phase and the feature level allow it. An API with AnyPhase set
+// is exempt from the checks of the phase.
 func (n *Node) request(r Request) {
 	a, fromClient := api.Lookup(r.Body.Key()), r.Peer == wire.NoPeer
 	switch {
+	// A client's request waits until the node serves, except for a health request to a node that cannot
+	// finish starting (servedBeforeJoin).
 	case !a.AnyPhase && fromClient && n.phase < serving && !n.servedBeforeJoin(&r):
 		n.deferred = append(n.deferred, r)
+	// Another node's request is rejected during recovery, and every request once the node is stopping.
 	case !a.AnyPhase && (n.phase == recovering || n.phase >= stopping):
 		n.reject(&r)
+	// The request's version needs a higher feature level than the cluster has.
 	case fromClient && a.Withheld(r.Body.GetVersion(), n.Image().FeatureLevel()):
 		n.reject(&r) // like any other version that was not advertised
+	// The last two conditions do the work: they admit the request, and then dispatch it.
 	case !n.admit(a, &r): // admit has responded
 	case !n.dispatch(a.RouteOf(r.Body), &r):
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
@@ -40,7 +45,8 @@ func (n *Node) request(r Request) {
 	}
 }
 
-// admit applies quotas and ACLs. It reports false if it has responded to the request.
+// admit records the request for the audit log, charges it to the client's quotas and applies ACLs. It reports
+// false if it has responded to the request.
 func (n *Node) admit(a *api.API, r *Request) bool {
 	n.auditor.begin(r)
 	n.quotas.charge(r)
@@ -51,7 +57,7 @@ func (n *Node) admit(a *api.API, r *Request) bool {
 func (n *Node) dispatch(route api.Route, r *Request) bool {
 	c := &n.cluster
 	switch route {
-	case api.NoRoute, api.Connection:
+	case api.NoRoute, api.Connection: // unknown, or handled by the connection before it reaches the node
 		return false
 	case api.Partition:
 		return n.table.Handle(r.Caller, &r.Request, n.moment(), &n.out)
@@ -75,10 +81,10 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 			n.forward(r)
 		} else {
 			view := n.view(r)
-			view.AdmitMutation = n.quotas.mutationLimit(r)
+			view.AdmitMutation = n.quotas.mutationLimit(r) // the controller mutation quota (KIP-599)
 			c.office.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.officeOut)
 		}
-	default:
+	default: // the route of a coordinator
 		return c.coordinators.request(route, r)
 	}
 	return true
@@ -104,6 +110,7 @@ func (n *Node) view(r *Request) *controller.View {
 		Image: n.cluster.image(), Config: n.cfg.Broker, Self: n.cfg.ID, ClusterID: n.cfg.ClusterID,
 		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: n.logLevel,
 	}
+	// Without an advertised address, responses name the address that the client connected to.
 	if n.cfg.Port == 0 {
 		v.Host, v.Port = r.Host, r.Port
 	}

@@ -37,6 +37,7 @@ func newMeters(env *Env) *meters {
 	return m
 }
 
+// event measures an event, before the node handles it.
 func (m *meters) event(ev Event) {
 	now := m.clock.Now()
 	switch ev := ev.(type) {
@@ -54,6 +55,7 @@ func (m *meters) event(ev Event) {
 	}
 }
 
+// replied measures a response as it leaves the node.
 func (m *meters) replied(to Caller, body wire.Body) {
 	now := m.clock.Now()
 	m.requests.Replied(to, body, now)
@@ -85,7 +87,8 @@ func (p meteredPeers) Call(to metadata.NodeID, id CallID, req kmsg.Request) {
 	p.Peers.Call(to, id, req)
 }
 
-// Sample returns the node's measurements. It visits every local replica and changes nothing.
+// Sample returns the node's measurements. detail selects the optional parts, such as the groups. It visits
+// every local replica and changes nothing.
 func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	m, now, txn := n.meters, n.env.Clock.Now(), n.TransactionStats()
 	s := telemetry.Sample{
@@ -101,12 +104,14 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	for _, t := range access.Throttled {
 		s.Access.Throttled = append(s.Access.Throttled, telemetry.Throttle(t))
 	}
+	// Each Sample method fills in its own fields of s.
 	m.requests.Sample(&s)
 	m.peers.Sample(&s)
 	m.quorum.Sample(&s, n.Quorum(), now)
 	m.disk.Sample(&s)
 	s.Disk.Stalled = n.diskStalled()
 	n.table.Sample(&s, detail)
+	// The table has created s.Dirs, in the order of n.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
 	for i, d := range n.dirs.All {
 		s.Dirs[i].Stalled = d.Stalled()

@@ -16,7 +16,8 @@ import (
 // This file has the first phase of a node's life: it recovers the data directories, restores the
 // metadata log and starts the broker's registration.
 
-// openDirs creates the node's directories and submits their recovery.
+// openDirs sets up the state of each data directory, and submits a recovery job for those that the host can
+// use. Directory 0 is DataDir, which holds the metadata log, and directory i is MoreDirs[i-1].
 func (n *Node) openDirs() {
 	cfg := &n.cfg
 	var dirs []*logdir.Dir
@@ -34,6 +35,7 @@ func (n *Node) openDirs() {
 			n.awaited = append(n.awaited, d.Index)
 			// A node with peers may rebuild corrupt logs from their intact records (Salvage), and one
 			// with other voters may replace a corrupt metadata log, because it can fetch what is lost.
+			// The other directories need no metadata log, so a corrupt or missing one is no error there.
 			d.Submit(job.Recover{Now: n.env.Clock.Wall(), Salvage: n.env.Peers != nil, ReplaceCorruptQuorum: i > 0 || cfg.hasOtherVoters()})
 		}
 	}
@@ -41,20 +43,22 @@ func (n *Node) openDirs() {
 
 // recover enters the joining phase, once every directory has been recovered or has failed.
 func (n *Node) recover() {
+	// Mark the directories that the host could not use as failed. That may stop the node.
 	for i, d := range n.cfg.MoreDirs {
 		if d.Failure != "" && n.phase != stopped {
 			n.failDir(n.dirs.All[i+1], errors.New(d.Failure))
 		}
 	}
+	// clean is whether the previous process shut down cleanly, according to all recovered directories.
 	recoveries, clean := n.recoveries, true
 	n.recoveries = nil
 	var topics []metadata.TopicID
 	for i, rec := range recoveries {
 		d := n.dirs.All[i]
 		switch {
-		case rec == nil || n.phase == stopped:
+		case rec == nil || n.phase == stopped: // rec is nil for a failed directory
 			continue
-		case i > 0 && len(rec.Quorum) > 0:
+		case i > 0 && len(rec.Quorum) > 0: // rec.Quorum has the records of the metadata log
 			n.stop(fmt.Errorf("%w: %s has it, but it is expected in %s; list %[2]s first in log.dirs, or set metadata.log.dir=%[2]s",
 				ErrMetadataLogElsewhere, d.Path, n.cfg.DataDir))
 			continue
@@ -63,6 +67,7 @@ func (n *Node) recover() {
 		n.logSalvage(rec, d.Path)
 		n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
 			slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups), d.Attr())
+		// An additional directory that is empty (Missing) has no shutdown to report, and does not count.
 		clean = clean && (rec.Clean || i > 0 && rec.Missing)
 		topics = append(topics, topicsOf(rec)...)
 	}
@@ -87,13 +92,15 @@ func topicsOf(rec *storage.Recovered) (topics []metadata.TopicID) {
 	return topics
 }
 
-// restoreCluster restores the metadata log from the recovered state, and starts the monitor
-// and the broker's registration. topics has an element for each log of the node.
+// restoreCluster restores the metadata log from rec, the recovered state of directory 0, and starts the
+// monitor and the broker's registration. topics has the topic of each partition log in any directory, and
+// clean is whether the previous process shut down cleanly.
 func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID, clean bool) {
 	c := &n.cluster
 	cfg := n.cfg.office()
 	// A node with partition logs belongs to an existing cluster, and must not start a new quorum.
 	cfg.Quorum.NoBootstrap = len(topics) > 0
+	// Package office runs the metadata log and, on its Raft leader, the controller.
 	o, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.officeOut)
 	if err != nil {
 		n.stop(fmt.Errorf("metadata log: %w", err))
@@ -107,6 +114,8 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	n.updatePeers()
 	n.startMonitor(clean)
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
+	// Give the membership what the registration reports: the state of the directories, the directory id and
+	// the corrupt logs. Recovered then lets it register.
 	n.reportDirs()
 	c.member.Recovered(o.Directory(), damagedLogs(n.dirs.Damaged()), clean, n.env.Clock.Now(), &c.memberOut)
 }

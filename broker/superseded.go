@@ -34,6 +34,8 @@ func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 	}
 	assert.Reached("broker: quorum without topics given up for a recovered one")
 	n.log(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
+	// Replace the metadata log with records that only name the recovered quorum, so that the next start joins
+	// it instead of bootstrapping another. leftQuorum stops the node once they are saved.
 	n.phase, n.cluster.joinRecords = closing, s.JoinRecords()
 	n.env.Disk.Submit(job.SaveQuorum{Records: n.cluster.joinRecords, Replace: true})
 }

@@ -21,12 +21,13 @@ func (c Config) withTiming() Config {
 	given("pawl.lease.ms", &c.Membership.Lease)
 	given("pawl.read.confirm.timeout.ms", &c.Partition.ConfirmTimeout)
 	given("broker.heartbeat.interval.ms", &c.Membership.HeartbeatEvery)
-	// Also fit three heartbeats into a session timeout, unless that takes an interval below 100 ms.
+	// Clamp the interval to the limits above. Also fit three heartbeats into a session timeout, unless that
+	// takes an interval below 100 ms.
 	c.Membership.HeartbeatEvery = min(max(c.Membership.HeartbeatEvery, minHeartbeatInterval), maxHeartbeatInterval, max(c.millis("broker.session.timeout.ms")/3, 100*time.Millisecond))
 	given("pawl.recovery.wait.ms", &c.Quorum.RecoveryWait)
 	var election time.Duration
 	if given("controller.quorum.election.timeout.ms", &election); election > 0 {
-		c.Quorum.ElectionTicks = max(3, int(election/c.Quorum.Tick))
+		c.Quorum.ElectionTicks = max(3, int(election/c.Quorum.Tick)) // 3 is the quorum's minimum
 	}
 	return c
 }

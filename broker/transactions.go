@@ -14,9 +14,9 @@ import (
 // and abort markers that coordinators send.
 type transactions struct {
 	node        *Node
-	coordinator transaction.Coordinator
-	verifier    transaction.Verifier
-	markers     transaction.MarkerWriter
+	coordinator transaction.Coordinator  // this node's own transaction coordinator
+	verifier    transaction.Verifier     // batches the verifications into requests
+	markers     transaction.MarkerWriter // serves WriteTxnMarkers through appendMarker
 }
 
 func (t *transactions) init(n *Node) {
@@ -36,7 +36,8 @@ func (t *transactions) wake(now clock.Instant) {
 // response is never called, because the transaction coordinator's runtime makes the calls.
 func (t *transactions) response(PeerReply) {}
 
-// flush sends the outstanding verifications, and reports whether there were any.
+// flush sends the verifications that the partition table has requested (n.out.Verify), and reports whether
+// there were any. Each result goes back to the table through Verified.
 func (t *transactions) flush() bool {
 	n := t.node
 	wanted := n.out.Verify
@@ -51,6 +52,8 @@ func (t *transactions) flush() bool {
 			Done:      func(err error) { n.table.Verified(v.ID, err, n.moment(), &n.out) },
 		})
 	}
+	// Flush addresses each request to the coordinator of its transactional id, which may be on another node.
+	// The local coordinator's runtime only sends it.
 	c := n.cluster.coordinators.byRoute(api.TransactionCoordinator)
 	for _, call := range t.verifier.Flush(n.Image(), n.env.Clock.Now()) {
 		c.Call(call, &c.out)
@@ -68,13 +71,14 @@ func (t *transactions) verify(v transaction.Verification) {
 	}
 }
 
-// appendMarker appends a marker to a partition. A marker for a coordinator's own topic, such as
-// __consumer_offsets, goes through the coordinator's shard, which must see exactly the markers that are
-// written. A duplicate is not written again, so it bypasses the shard.
+// appendMarker appends a marker to a partition, and calls done with the outcome. A marker for a coordinator's
+// own topic, such as __consumer_offsets, goes through the coordinator's shard (its state for that partition),
+// which must see exactly the markers that are written. The partition acknowledges a duplicate without writing
+// it again, so a duplicate bypasses the shard.
 func (t *transactions) appendMarker(p transaction.Partition, marker record.Batch, done func(error)) {
 	cs := &t.node.cluster.coordinators
 	if c := cs.byTopic(p.Topic); c != nil {
-		cs.flushAppends(c)
+		cs.flushAppends(c) // submit the shards' queued batches, so that CheckMarker sees them
 		if duplicate, err := t.node.table.CheckMarker(p.Topic, p.Index, marker); err != nil {
 			done(err)
 			return

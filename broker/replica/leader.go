@@ -10,6 +10,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file has the leader's side of replication: it tracks the progress that followers report, and derives
+// the high watermark from it. ISR changes are proposed to the controller in isr.go. The maximal ISR is the
+// ISR in the metadata plus the followers that a possibly accepted proposal adds (KIP-497).
+
 // Node is the state that all replicas on one broker share. The caller owns it and changes
 // it only between calls.
 type Node struct {
@@ -118,11 +122,12 @@ type followerProgress struct {
 func newLeaderState(now clock.Instant) *leaderState { return &leaderState{since: now} }
 
 const (
-	noBrokerEpoch metadata.BrokerEpoch = -1
-	longAgo       clock.Instant        = -1 << 62
+	noBrokerEpoch metadata.BrokerEpoch = -1       // the follower has not reported; below every real epoch
+	longAgo       clock.Instant        = -1 << 62 // caughtUpAt of a follower that has not caught up yet
 )
 
-// updateLeaderState applies a new partition state on the leader.
+// updateLeaderState applies a new partition state on the leader. It rebuilds the list of followers from the
+// assignment, and keeps the progress of those that were already in it.
 func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Out) {
 	if r.leaderState == nil {
 		r.leaderState = newLeaderState(now)
@@ -142,12 +147,16 @@ func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Ou
 		if member && !f.inSync && f.durable < 0 {
 			f.caughtUpAt = now // allow MaxLag for its first report
 		}
+		// f.inSync still has the previous state here, so this detects a removal. The mark stays until the
+		// follower reports or is back in the ISR.
 		f.removedFromISR = !member && (f.removedFromISR || f.inSync)
 		f.inSync, f.inELR, f.proposedAdd = member, slices.Contains(t.ELR, id), false
 		f.holdsHW = f.holdsHW && !f.removedFromISR && n.active(id, f.epoch)
 		followers = append(followers, *f)
 	}
 	ls.followers, ls.isrSize, ls.minISR = followers, len(t.ISR), t.MinISR
+	// The new partition epoch settles all earlier proposals: the controller rejects any that it has not
+	// applied yet.
 	ls.proposalInFlight, ls.outcomeUnknown, ls.retryAt = false, false, 0
 	if len(followers) == 0 {
 		r.leaderState = nil
@@ -155,7 +164,8 @@ func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Ou
 	r.isrChanged(n, now, out)
 }
 
-// isrChanged acts on a possible change of the ISR or of its minimum size.
+// isrChanged acts on a possible change of the ISR or of its minimum size. Below the minimum, it fails the
+// pending produces with acks=all, because their records cannot commit.
 func (r *Replica) isrChanged(n *Node, now clock.Instant, out *Out) {
 	if r.UnderMinISR() {
 		waiting := len(r.pending)
@@ -196,11 +206,13 @@ func (ls *leaderState) follower(id metadata.NodeID) (*followerProgress, bool) {
 	return nil, false
 }
 
-// highWatermark returns the offset below which records are committed: the lowest synced
-// offset among the leader, the maximal ISR and the followers that are about to join.
+// highWatermark returns the offset below which records are committed: the lowest synced offset among the
+// leader, the maximal ISR and the followers that are about to join. The arguments are the leader's synced
+// offset and current high watermark. The result may be lower than the latter, even -1, in which case the
+// caller ignores it.
 //
-// It does not advance while the ISR is below the minimum, because an eligible leader
-// replica must have all committed records (KIP-966).
+// It does not advance while the ISR is below the minimum, because an eligible leader replica must have all
+// committed records (KIP-966).
 func (ls *leaderState) highWatermark(synced, highWatermark record.Offset) record.Offset {
 	if ls.isrSize < ls.minISR {
 		return highWatermark
@@ -237,13 +249,16 @@ type Report struct {
 // ignores a report with a stale broker epoch or another leader epoch, because the
 // follower's log may have been truncated since (KIP-903, KIP-320).
 func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool {
+	// A follower can have fetched only the records below r.visible, so a higher offset is invalid.
 	if !r.Leads() || r.leaderState == nil || p.LeaderEpoch != r.epoch || p.Durable < 0 || p.Durable > r.visible {
 		return false
 	}
 	f, ok := r.leaderState.follower(p.Node)
+	// The report is stale if this leader or the metadata already knows a later process of the broker.
 	if b, known := n.broker(p.Node); !ok || p.BrokerEpoch < f.epoch || known && p.BrokerEpoch < b.Epoch {
 		return false
 	}
+	// On the first report of a process, forget the progress of its predecessor.
 	if p.BrokerEpoch > f.epoch {
 		f.epoch, f.durable, f.holdsHW, f.lost, f.syncedAtReport, f.logStart = p.BrokerEpoch, -1, false, false, -1, 0
 		if !f.inSync {
@@ -254,6 +269,9 @@ func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool 
 		assert.Reached("replica: follower synced ahead of its leader")
 	}
 	f.lost, f.removedFromISR = false, false
+	// As in Kafka, a follower keeps up if it has all that the leader has synced now, or all that the leader
+	// had synced at the previous report. In the second case it counts as caught up at the time of that
+	// report.
 	keepsUp := true
 	switch {
 	case p.Durable >= r.synced:
@@ -264,6 +282,8 @@ func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool 
 		keepsUp = false
 	}
 	f.durable, f.reportAt, f.syncedAtReport, f.logStart = max(f.durable, p.Durable), now, r.synced, p.LogStart
+	// A follower starts to hold back the high watermark when it keeps up. It stops when it has not been
+	// caught up for MaxLag, or cannot join the ISR because its broker is inactive or its disk is full.
 	f.holdsHW = n.active(f.node, f.epoch) && (keepsUp || f.holdsHW && now < f.caughtUpAt.Add(n.MaxLag))
 	f.holdsHW = f.holdsHW && !n.diskFull(f.node)
 	r.advanceHighWatermark(out)
@@ -272,9 +292,9 @@ func (r *Replica) Reported(p Report, n *Node, now clock.Instant, out *Out) bool 
 	return true
 }
 
-// Lost handles a follower's report that its log is corrupt, and proposes its removal from
-// the ISR. It returns whether the follower may discard the log: it is in neither the ISR
-// nor the ELR, and no proposal of this leader can still add it.
+// Lost handles a follower's report that its log is corrupt, and proposes its removal from the ISR. It returns
+// whether the follower may discard the log: it is in neither the ISR nor the ELR, and no proposal of this
+// leader can still add it. node must be a follower of this leader (see Knows).
 func (r *Replica) Lost(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
 	f, ok := r.leaderState.follower(node)
 	assert.That(ok, "replica: lost log reported by a node that is not a follower")
@@ -284,8 +304,9 @@ func (r *Replica) Lost(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n
 	return !f.inSync && !f.proposedAdd && !f.inELR
 }
 
-// Review runs the timers that are due, and acts on changes of Node.Brokers. It reports
-// whether a paused follower may fetch again.
+// Review runs the timers that are due, and acts on changes of Node.Brokers. On a follower it ends an expired
+// pause in fetching, and reports whether it did. On a leader it ends the backoff between ISR proposals, and
+// reevaluates the high watermark and the ISR.
 func (r *Replica) Review(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	if f := r.followerState; f != nil && f.pausedUntil > 0 && now >= f.pausedUntil {
 		f.pausedUntil, resumed = 0, true
@@ -296,6 +317,8 @@ func (r *Replica) Review(n *Node, now clock.Instant, out *Out) (resumed bool) {
 	if r.leaderState.retryAt <= now {
 		r.leaderState.retryAt = 0
 	}
+	// A follower stops holding back the high watermark if its disk is full, its broker is inactive, or it is
+	// behind and has not been caught up for MaxLag.
 	for i := range r.leaderState.followers {
 		f := &r.leaderState.followers[i]
 		f.holdsHW = f.holdsHW && !n.diskFull(f.node) && n.active(f.node, f.epoch) && (f.durable >= r.synced || now < f.caughtUpAt.Add(n.MaxLag))

@@ -9,8 +9,8 @@ import (
 
 // pendingProduce is a produced batch that waits for its acknowledgement.
 type pendingProduce struct {
-	ticket  Ticket
-	base    record.Offset
+	ticket  Ticket        // the caller's id for the produce, returned in its Done
+	base    record.Offset // the batch's base offset
 	records int32
 	local   bool // completes when synced locally (acks=1) rather than when committed
 }
@@ -48,6 +48,8 @@ func (r *Replica) addPending(base, next record.Offset, committed bool, ticket Ti
 // completePending acknowledges the pending produces whose records are committed or, for
 // acks=1, synced. It stops scanning as soon as no later entry can complete.
 func (r *Replica) completePending(out *Out) {
+	// The slice is filtered in place. i is the next entry to examine, and the examined entries that still
+	// wait are moved to r.pending[:left].
 	left, i := 0, 0
 	for ; i < len(r.pending); i++ {
 		w := r.pending[i]
@@ -59,7 +61,8 @@ func (r *Replica) completePending(out *Out) {
 				r.pendingLocal--
 			}
 			continue
-		// No later entry can complete, so leave the loop.
+		// This entry must wait. Later ones end no earlier, so they are not committed either, and could
+		// complete only if they have acks=1 and are synced. If none can, go on to the break below.
 		case next > r.synced || r.pendingLocal == 0:
 		default: // a later entry may have acks=1
 			r.pending[left] = w
@@ -68,7 +71,7 @@ func (r *Replica) completePending(out *Out) {
 		}
 		break
 	}
-	if left < i {
+	if left < i { // close the gap that the completed entries left
 		r.pending = r.pending[:left+copy(r.pending[left:], r.pending[i:])]
 	}
 }

@@ -202,7 +202,8 @@ func (r *Replica) Assigned(t *Term, n *Node, now clock.Instant, out *Out) {
 
 // beginEpoch starts a leader epoch and takes the role that t assigns.
 func (r *Replica) beginEpoch(t *Term, n *Node, now clock.Instant, out *Out) {
-	// Pending produces fail unless this replica has led without interruption.
+	// Pending produces fail unless this replica has led without interruption. If an epoch was skipped,
+	// another replica may have led in it.
 	if r.role != leading || t.Leader != r.leader || t.LeaderEpoch > r.epoch+1 {
 		r.failPending(0, ErrNotLeader, out)
 	}
@@ -262,7 +263,7 @@ func (r *Replica) CheckEpoch(current record.LeaderEpoch) error {
 	return nil
 }
 
-// ReviewAt returns when Review is due, or clock.Never.
+// ReviewAt returns when the replica's next timer expires, or clock.Never. The caller must then call Review.
 func (r *Replica) ReviewAt(n *Node) clock.Instant {
 	switch r.role {
 	case leading:
@@ -282,6 +283,7 @@ func (r *Replica) check() {
 	if !assert.Slow {
 		return
 	}
+	// The remaining checks take linear time, so they run only in builds that set assert.Slow.
 	at := r.synced
 	for _, f := range r.appends {
 		if !f.willFail {

@@ -26,11 +26,11 @@ type Config struct {
 	// Slots is the maximum number of cached sessions; 0 disables sessions. Kafka:
 	// max.incremental.fetch.session.cache.slots.
 	Slots int
-	// Weight bounds the memory of all sessions. A partition weighs 1; topics and long names
-	// add to that. Kafka has no such bound.
+	// Weight bounds the memory of all sessions, in units of one partition. Each partition and each topic of a
+	// session weighs 1, and long names weigh more (see nameWeight). Kafka has no such bound.
 	Weight int
-	// EvictAfter is both the minimum age at which an unprivileged session may evict a
-	// session, and the idle time after which any session may evict it. Kafka: two minutes.
+	// EvictAfter is how long a session must be idle before any other may evict it. It is also the age from
+	// which a larger session may evict it; see Cache. Kafka: two minutes.
 	EvictAfter time.Duration
 }
 
@@ -66,19 +66,19 @@ type Stats struct {
 	Evictions  int64
 }
 
-// Cache holds the fetch sessions of one node.
+// Cache holds the fetch sessions of one node. A follower's session is privileged, and a consumer's is not.
 //
 // If the cache is full, a new session may evict a session that
 //   - has been idle for EvictAfter; or
-//   - belongs to a client, if the new one is privileged, that is a follower's; or
+//   - is unprivileged, if the new one is privileged; or
 //   - has fewer partitions and was older than EvictAfter at its last use, unless it is
 //     privileged and the new one is not.
 //
 // If no session can be evicted, the fetch is served without a session.
 //
-// Invariants: weight is the sum of the sessions' peakWeight. Every session is in lru,
-// ordered by last use, and is indexed by rank in the trees that its age and privilege
-// allow.
+// Invariants: weight is the sum of the sessions' peakWeight. Every session is in lru, ordered by last use.
+// byAny and byPeers have the candidates for the last two rules, ordered by rank: unprivileged sessions
+// first, and then by size.
 type Cache struct {
 	cfg      Config
 	rng      *rand.Rand
@@ -115,10 +115,13 @@ func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	if req.SessionEpoch != fullEpoch && req.SessionEpoch != finalEpoch {
 		return c.next(req, peer, now, out)
 	}
+	// This is a full fetch. It closes the session that it names, if any.
 	if s := c.Ending(req, peer); s != nil {
 		c.end(s, out)
 	}
 	s := &Session{peer: peer, full: true, byID: req.Version >= topicIDs, isolation: req.IsolationLevel, rack: req.Rack}
+	// The session is temporary if the fetcher wants none, or if admit cannot make room for it by evicting
+	// others.
 	if req.SessionEpoch == finalEpoch || !c.admit(req, peer, now, out) {
 		s.fill(req)
 		return s, nil
@@ -127,7 +130,8 @@ func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	return s, nil
 }
 
-// Ending returns the session that the request closes, or nil.
+// Ending returns the session that Begin would close for the request, or nil. A full fetch closes the session
+// whose id it carries.
 func (c *Cache) Ending(req *kmsg.FetchRequest, peer metadata.NodeID) *Session {
 	if s := c.sessions[req.SessionID]; s != nil && s.peer == peer && (req.SessionEpoch == fullEpoch || req.SessionEpoch == finalEpoch) {
 		return s
@@ -141,7 +145,8 @@ func (c *Cache) Foreign(id int32, p wire.Principal) bool {
 	return s != nil && s.Owner != p
 }
 
-// fill adds all partitions of a request to an uncached session.
+// fill adds all partitions of a request to an uncached session. It allocates the entries together and does
+// not index them, because no later request updates them.
 func (s *Session) fill(req *kmsg.FetchRequest) {
 	n := 0
 	for i := range req.Topics {
@@ -158,6 +163,7 @@ func (s *Session) fill(req *kmsg.FetchRequest) {
 	}
 }
 
+// askOf returns the fetch parameters of a requested partition.
 func askOf(p *kmsg.FetchRequestTopicPartition) Ask {
 	return Ask{
 		Offset: record.Offset(p.FetchOffset), LogStart: record.Offset(p.LogStartOffset), MaxBytes: p.PartitionMaxBytes,
@@ -200,12 +206,15 @@ func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Ins
 		return s, nil
 	}
 	c.use(s, now)
+	// If the session has grown beyond the cache's capacity, evict others, or else close it. With id 0 the
+	// rank is just below the session's own, so the session cannot evict itself.
 	for c.weight > c.cfg.Weight {
 		if !c.evict(rank{peer != noPeer, s.size, 0}, now, out) {
 			c.end(s, out)
 			return nil, fmt.Errorf("%w: session exceeds the cache capacity", wire.ErrFetchSessionNotFound)
 		}
 	}
+	// These two settings affect the result of every partition, so all must be read again.
 	if s.isolation != req.IsolationLevel || s.rack != req.Rack {
 		s.isolation, s.rack = req.IsolationLevel, req.Rack
 		s.wakeAll()
@@ -241,6 +250,8 @@ func (c *Cache) update(s *Session, req *kmsg.FetchRequest) {
 		}
 	}
 	c.stats.Partitions += s.size - before
+	// now is the session's current weight. The cache is charged its highest weight so far, because the
+	// session's maps do not shrink.
 	now := s.size + s.topicsWeight + len(req.Rack)/nameWeight
 	c.weight += max(now-s.peakWeight, 0)
 	s.peakWeight = max(now, s.peakWeight)
@@ -296,7 +307,7 @@ func weigh(req *kmsg.FetchRequest) int {
 	return n
 }
 
-// Close closes a session that was temporary, or whose id never reached the fetcher.
+// Close closes a session that was temporary (id 0), or a cached one whose id never reached the fetcher.
 func (c *Cache) Close(s *Session, out *Out) {
 	if s.id != 0 {
 		c.end(s, out)

@@ -45,10 +45,12 @@ type sentOffsets struct {
 	logStart      record.Offset
 }
 
-// invalidate sets impossible offsets, so that the next response includes the partition.
+// invalidate sets impossible offsets, so that the next response includes the partition. It uses -2 because -1
+// is the protocol's value for an unknown offset.
 func (t *sentOffsets) invalidate() { t.highWatermark, t.logStart = -2, -2 }
 
-// Entry is one partition of a session.
+// Entry is one partition of a session. It is ready if it may have changed, so that the next response must
+// examine it, and otherwise settled.
 type Entry struct {
 	Ask
 	// Found is the number of bytes available for the entry while its fetch is delayed. The
@@ -57,12 +59,12 @@ type Entry struct {
 
 	session   *Session // nil after removal
 	topic     *Topic
-	queueLink list.Link[Entry] // in the session's ready or settled
-	watch     *Watch
-	watchLink list.Link[Entry]
+	queueLink list.Link[Entry] // in the session's ready or settled list
+	watch     *Watch           // of the partition, or nil if the entry is not subscribed
+	watchLink list.Link[Entry] // in watch.entries
 	sent      sentOffsets
-	index     int32
-	ready     bool
+	index     int32 // the partition index
+	ready     bool  // the entry is in the session's ready list
 }
 
 // Topic returns the partition's topic.
@@ -97,8 +99,8 @@ func (e *Entry) Tell(highWatermark, logStart record.Offset, records bool) {
 // ready, and is included in the next response.
 func (e *Entry) Fail() { e.sent.invalidate() }
 
-// update replaces the fetch parameters. If a follower's offset did not advance, or its
-// leader epoch changed, it has discarded the last response, so the offsets are sent again.
+// update replaces the fetch parameters and makes the entry ready. If a follower's offset did not advance, or
+// its leader epoch changed, it has discarded the last response, so the offsets are sent again.
 func (e *Entry) update(a Ask) {
 	if e.session.peer != noPeer && (a.LeaderEpoch != e.LeaderEpoch || a.Offset <= e.Offset) {
 		e.sent.invalidate()
@@ -129,8 +131,8 @@ func (e *Entry) unwatch() {
 	}
 }
 
-// News signals that the partition has changed. Its entries become ready, and those with a
-// delayed fetch are appended to woken. followersOnly is for uncommitted appends, which
+// News signals that the partition has changed, which makes its entries ready. It appends those whose fetch is
+// waiting for data to woken, and returns that slice. followersOnly is for uncommitted appends, which
 // consumers cannot see.
 func (w *Watch) News(followersOnly bool, woken []*Entry) []*Entry {
 	for e := w.entries.Front(); e != nil; e = e.watchLink.Next() {

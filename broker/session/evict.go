@@ -9,11 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// rank orders sessions for eviction, lowest first.
+// rank orders sessions for eviction, lowest first: consumers' sessions before followers', and then smaller
+// ones before larger ones.
 type rank struct {
-	privileged bool // the session is a follower's
-	size       int
-	id         int32
+	privileged bool  // the session is a follower's
+	size       int   // number of partitions
+	id         int32 // the session id, as a tie-breaker
 }
 
 func (r rank) compare(q rank) int {
@@ -36,6 +37,7 @@ func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	if c.cfg.Slots == 0 || weight > c.cfg.Weight {
 		return false
 	}
+	// Real ids are positive, so with id 0 the new session loses a tie in privilege and size.
 	for len(c.sessions) >= c.cfg.Slots || c.weight+weight > c.cfg.Weight {
 		if !c.evict(rank{peer != noPeer, size, 0}, now, out) {
 			return false
@@ -44,15 +46,15 @@ func (c *Cache) admit(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 	return true
 }
 
-// evict evicts one session in favour of a session of rank r, and reports whether it found
-// one.
+// evict evicts one session in favour of a session of rank r, and reports whether it found one. It prefers the
+// least recently used session, if that has been idle for EvictAfter.
 func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 	victim := c.lru.Front()
 	if victim == nil {
 		return false
 	}
 	if now.Sub(victim.used) <= c.cfg.EvictAfter {
-		// No session has been idle long enough. Take the lowest ranked one that r is allowed to evict.
+		// No session has been idle long enough. Take the lowest ranked candidate, unless it outranks r.
 		tree := c.byAny
 		if r.privileged {
 			tree = c.byPeers
@@ -68,12 +70,14 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 	return true
 }
 
-// use records a use of the session and updates its position in the eviction order.
+// use records a use of the session and updates its position in the eviction order. A session becomes a
+// candidate for eviction by any other (byAny) once it is older than EvictAfter. It is a candidate for
+// eviction by a follower's session (byPeers) from then on too, or from the start if it is a consumer's.
 func (c *Cache) use(s *Session, now clock.Instant) {
 	c.lru.MoveToBack(&s.lruLink)
 	s.used = now
 	if r := (rank{s.peer != noPeer, s.size, s.id}); r != s.rank {
-		c.unrank(s)
+		c.unrank(s) // the rank is the trees' key, so it must not change while s is in them
 		s.rank = r
 	}
 	aged := now.Sub(s.created) > c.cfg.EvictAfter

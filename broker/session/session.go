@@ -42,12 +42,13 @@ type Session struct {
 	Owner wire.Principal
 
 	id      int32
-	epoch   int32 // expected in the next request
-	peer    metadata.NodeID
-	byID    bool // topics are identified by id rather than by name
-	full    bool // the current fetch is a full fetch
-	delayed bool // the current fetch is delayed, waiting for data
+	epoch   int32           // expected in the next request
+	peer    metadata.NodeID // the follower, or wire.NoPeer for a consumer
+	byID    bool            // topics are identified by id rather than by name
+	full    bool            // the current fetch is a full fetch
+	delayed bool            // the current fetch is delayed, waiting for data
 
+	// The isolation level and the rack of the latest request.
 	isolation int8
 	rack      string
 
@@ -56,7 +57,7 @@ type Session struct {
 	settled      list.List[Entry] // all other entries
 	size         int
 	capacity     int64 // sum of the entries' byte limits
-	topicsWeight int   // weight of the topics
+	topicsWeight int   // the topics' part of the session's weight; see Config.Weight
 	peakWeight   int   // highest weight so far; it is what counts, because maps do not shrink
 
 	created   clock.Instant
@@ -83,8 +84,9 @@ func (s *Session) Full() bool { return s.full }
 // Wait records whether the session's current fetch is delayed.
 func (s *Session) Wait(delayed bool) { s.delayed = delayed }
 
-// Ready iterates over the entries that may have changed, in the order in which they are
-// served. The caller may call Settle and Tell on the current entry.
+// Ready iterates over the entries that may have changed, in the order in which they are served. The caller
+// may call Settle and Tell on the current entry. Tell may move it to the back of the queue, so the iteration
+// stops at the entry that was last when it began.
 func (s *Session) Ready() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		last := s.ready.Back()

@@ -10,10 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The lost voters may have issued epochs and producer ids that the survivor never saw, and that
-// clients and other nodes still hold. So every counter skips ahead. It also reaches at least a
-// multiple of the generation, which is a time, so that a second recovery from another survivor
-// does not repeat the numbers of the first.
+// The survivor is the node from whose directory the quorum is rebuilt. The lost voters may have issued
+// epochs and producer ids that it never saw, and that clients and other nodes still hold, so every such
+// counter skips ahead.
+//
+// A generation numbers a recovery, and is derived from the wall clock. Each counter also reaches at least a
+// multiple of it, so that a second recovery from another survivor does not repeat the numbers of the first.
 const (
 	// counterGap is more leader changes than a partition can be expected to have had.
 	counterGap = 1 << 20
@@ -43,6 +45,7 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 	for b := range d.Image.Brokers() {
 		nodes = append(nodes, b.Node)
 	}
+	// Use a temporary controller to compute the records that fence all brokers.
 	fencing := controller.New(controller.DefaultConfig()).Fence(d.Image, nodes)
 	image, _, err := metadata.Apply(d.Image, d.Image.Offset(), fencing.Records)
 	if err != nil {
@@ -68,15 +71,15 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 }
 
 // preferOwnReplica makes the survivor the only eligible leader replica (ELR) of p if it has all committed
-// records, so that the election waits for no other node. Otherwise its replica becomes the first choice of
-// an unclean election, ahead of nodes that return empty.
+// records, so that the election waits for no other node. In any case its replica, if it has one, becomes the
+// last known ELR. That is the first choice of an unclean election, ahead of nodes that return empty.
 func (d *Directory) preferOwnReplica(p metadata.Partition) metadata.Partition {
 	own := []metadata.NodeID{d.Node()}
 	if slices.Contains(p.Replicas, d.Node()) {
 		p.LastKnownELR = own
 	}
 	if d.Complete(&p) {
-		p.ELR, p.Restarted = own, nil
+		p.ELR, p.Restarted = own, nil // Restarted lists ELR members that may have lost records
 	}
 	return p
 }

@@ -20,7 +20,7 @@ var ErrNotNeeded = errors.New("the quorum needs no recovery")
 
 // Directory is the metadata in a stopped node's data directory.
 type Directory struct {
-	Log *quorum.SavedLog
+	Log *quorum.SavedLog // the node's copy of the metadata log
 	// Image includes the entries that the node does not know to be committed.
 	Image metadata.Image
 
@@ -37,6 +37,7 @@ func Read(fsys vfs.FS) (*Directory, error) {
 	if d.Log, err = quorum.ReadSaved(saved); err != nil {
 		return nil, err
 	}
+	// Replay the snapshot and the entries. Only the final image matters, so all get the last offset.
 	for _, data := range d.Log.Data {
 		records, err := metadata.Decode(data)
 		if err == nil {
@@ -60,7 +61,7 @@ func (d *Directory) Backup() string {
 // CheckRecoverable returns the reason for which Recover would reject the directory, or nil.
 func (d *Directory) CheckRecoverable() error {
 	switch {
-	case d.Log.SoleVoter() && d.Log.Quorum.Generation() > 0:
+	case d.Log.SoleVoter() && d.Log.Quorum.Generation() > 0: // the quorum is from an earlier recovery
 		return fmt.Errorf("%w: it was already recovered on node %d; start the node", ErrNotNeeded, d.Node())
 	case d.Log.SoleVoter():
 		return fmt.Errorf("%w: node %d is the only voter; start the node", ErrNotNeeded, d.Node())
@@ -81,6 +82,8 @@ func (d *Directory) Recover(now record.Timestamp) error {
 	if err := d.CheckRecoverable(); err != nil {
 		return err
 	}
+	// The generation orders the recoveries of a cluster, and is 0 for the original quorum. It follows the
+	// wall clock, but always exceeds that of the quorum that it replaces.
 	generation := max(generationAt(now), d.Log.Quorum.Generation()+1)
 	image, err := d.recoveredImage(generation)
 	if err != nil {

@@ -27,6 +27,8 @@ func Bound(bucket int) time.Duration { return firstBound << bucket }
 
 // Observe adds one duration. A negative one counts as zero.
 func (h *Histogram) Observe(d time.Duration) {
+	// Bucket i ends at firstBound<<i, so the index is the bit length of d in units of firstBound. Subtracting
+	// 1 ns puts a duration that equals a bound into the bucket that it ends.
 	h.Counts[min(bits.Len64(uint64((max(d, 1)-1)/firstBound)), Buckets-1)]++
 	h.Count++
 	h.SumMicros += max(d, 0).Microseconds()
@@ -61,6 +63,8 @@ func (h Histogram) Quantile(permille int) time.Duration {
 	if h.Count <= 0 {
 		return 0
 	}
+	// rank is the position of the wanted observation among those not yet passed, in thousandths of an
+	// observation. lower is the lower bound of the current bucket.
 	rank, lower := h.Count*int64(permille), time.Duration(0)
 	for i, n := range h.Counts[:Buckets-1] {
 		if n > 0 && rank <= 1000*n {
@@ -68,5 +72,5 @@ func (h Histogram) Quantile(permille int) time.Duration {
 		}
 		rank, lower = rank-1000*n, Bound(i)
 	}
-	return lower
+	return lower // the last bucket has no upper bound to interpolate to
 }

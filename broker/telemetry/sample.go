@@ -107,10 +107,10 @@ type Dir struct {
 
 	TotalBytes   int64 // 0 if unknown
 	FreeBytes    int64 // including the reserve
-	ReserveBytes int64
-	Low          bool
-	Full         bool // produce requests to its replicas are rejected
-	Stalled      bool // writes have stopped completing
+	ReserveBytes int64 // kept free by rejecting produce requests
+	Low          bool  // space should be reclaimed without delay
+	Full         bool  // produce requests to its replicas are rejected
+	Stalled      bool  // writes have stopped completing
 
 	Replicas       int   // open replicas
 	FutureReplicas int   // replicas that are moving here, or wait to
@@ -125,13 +125,13 @@ type Dir struct {
 type Disk struct {
 	TotalBytes   int64 // 0 if unknown
 	FreeBytes    int64 // including the reserve
-	ReserveBytes int64
-	Low          bool
-	Full         bool // produce requests are rejected
-	Stalled      bool // writes have stopped completing
+	ReserveBytes int64 // kept free by rejecting produce requests
+	Low          bool  // space should be reclaimed without delay
+	Full         bool  // produce requests are rejected
+	Stalled      bool  // writes have stopped completing
 
 	// Appends has the time from submitting an append to its completion: queueing,
-	// writing and syncing. The appends of a commit group count individually.
+	// writing and syncing. The appends of a commit group (those that share one sync) count individually.
 	Appends     Histogram
 	AppendBytes int64
 	// Commits has the service time of commit groups, without queueing. Appends that

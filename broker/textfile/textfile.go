@@ -28,7 +28,7 @@ func Normalize(file []byte) ([]byte, error) { return io.ReadAll(NewReader(bytes.
 type reader struct {
 	source  io.Reader
 	decoded io.Reader // nil before the first Read
-	afterCR bool
+	afterCR bool      // the previous byte was CR, so an LF that follows is dropped
 	err     error
 }
 
@@ -36,6 +36,7 @@ func (r *reader) Read(p []byte) (n int, err error) {
 	if r.decoded == nil && r.err == nil {
 		r.decoded, r.err = decode(bufio.NewReader(r.source))
 	}
+	// Read again if the conversion leaves nothing, as it does for the LF of a CRLF.
 	for n == 0 && len(p) > 0 && r.err == nil {
 		n, r.err = r.decoded.Read(p)
 		n = r.convertLineEndings(p[:n])
@@ -65,9 +66,11 @@ func (r *reader) convertLineEndings(p []byte) (n int) {
 func decode(in *bufio.Reader) (io.Reader, error) {
 	var peeked []byte
 	var err error
+	// Peek at up to four bytes, one at a time. Stop at the end of a line, since a terminal sends no more.
 	for len(peeked) < 4 && err == nil && !bytes.ContainsAny(peeked, "\r\n") {
 		peeked, err = in.Peek(len(peeked) + 1)
 	}
+	// Input that is shorter than that is not an error, unless it is empty.
 	if err != nil && (err != io.EOF || len(peeked) == 0) {
 		return nil, err
 	}
@@ -99,11 +102,13 @@ func looksLikeUTF16(head string) bool {
 type utf16Reader struct {
 	in      *bufio.Reader
 	order   binary.ByteOrder
-	pending bytes.Buffer
+	pending bytes.Buffer // converted, but not returned yet
 	err     error
 }
 
 func (u *utf16Reader) Read(p []byte) (int, error) {
+	// Block only for the first character. Convert more while p has room and a whole one, which takes up to
+	// four bytes, is already buffered.
 	for u.err == nil && (u.pending.Len() == 0 || u.pending.Len() < len(p) && u.in.Buffered() >= 4) {
 		var r rune
 		if r, u.err = u.readRune(); u.err == nil {
