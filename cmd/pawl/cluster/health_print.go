@@ -33,6 +33,7 @@ func (r *healthReport) print(w io.Writer) {
 		printProblems(w, r.Problems)
 	}
 	for _, n := range r.Notices {
+		// A pending upgrade concerns no single resource, so its text needs no prefix.
 		if n.Kind != upgradePending {
 			n.Text = fmt.Sprintf("%s, %s: %s", n.Kind, n.Name(), n.Text)
 		}
@@ -55,7 +56,8 @@ func printAdvice(w io.Writer, problems []problem) {
 // isPartitionProblem reports whether p concerns a topic or partition rather than a node or the cluster.
 func isPartitionProblem(p problem) bool { return p.Topic != "" && p.Node == nil }
 
-// distinctCauses returns the first problem of each cause.
+// distinctCauses returns the first problem for each distinct pair of cause and next step. It skips problems
+// without a next step, and those of topics once their kind has maxCausesPerKind causes.
 func distinctCauses(problems []problem) (first []problem) {
 	seen, counts := map[[2]string]bool{}, map[health.Kind]int{}
 	for _, p := range problems {
@@ -82,6 +84,7 @@ func printCause(w io.Writer, p problem) {
 func printProblems(w io.Writer, problems []problem) {
 	cli.Row(w, "PROBLEM", "RESOURCE", "DETAIL")
 	for len(problems) > 0 {
+		// Each iteration prints one kind: the first count of the remaining problems.
 		kind := problems[0].Kind
 		count := slices.IndexFunc(problems, func(p problem) bool { return p.Kind != kind })
 		if count < 0 {
@@ -91,6 +94,7 @@ func printProblems(w io.Writer, problems []problem) {
 		rows := slices.Clone(problems[:count])
 		slices.SortStableFunc(rows, func(a, b problem) int { return rowRank(a) - rowRank(b) })
 		for i, p := range rows {
+			// Only the rows of topics are omitted. They sort last, so every node is listed.
 			if i >= maxRowsPerKind && p.Topic != "" {
 				cli.Row(w, kind, fmt.Sprintf("%d more", count-i), "--json lists them")
 				break

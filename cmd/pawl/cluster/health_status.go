@@ -16,14 +16,18 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// This file fetches the cluster's health status from the brokers' monitors, preferring the controller's.
+// This file fetches the cluster's health status, preferring the controller's. Each broker runs a health
+// monitor that computes its own view, unless the monitor is off or the release is too old to have one.
 
+// statusResult is one broker's response to a status request.
 type statusResult struct {
 	broker *kgo.Broker
 	status *health.Status // nil if the broker has no monitor
 	err    error
 }
 
+// requestStatus asks one broker for its status, which travels in a tagged field of DescribeLogDirs. A broker
+// that does not support the request yields neither a status nor an error.
 func requestStatus(ctx context.Context, b *kgo.Broker) statusResult {
 	r := statusResult{broker: b}
 	resp, err := b.Request(ctx, health.NewRequest())
@@ -56,12 +60,15 @@ func (r *statusResult) quality() int {
 	return 4
 }
 
-// fetchStatus returns the best view of the cluster that is available, or nil if the brokers
-// have no monitor. It asks all seeds at once, so that a hung one delays it only briefly.
+// fetchStatus returns the best view of the cluster that is available, or nil if the brokers have no monitor.
+// It asks all seed brokers at once, so that a hung one delays it only briefly. It returns the controller's
+// own status as soon as that arrives, and an error only if every request fails.
 func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seeds := client.SeedBrokers()
+	// pending counts the requests whose results have not been received. ask raises it, and each iteration of
+	// the loop below lowers it.
 	results, pending := make(chan statusResult, len(seeds)+1), 0
 	ask := func(b *kgo.Broker) {
 		pending++
@@ -71,6 +78,8 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 		ask(b)
 	}
 	var best *statusResult
+	// hungErr is set once the dialer has given up on a broker that does not respond while others do.
+	// firstErr is the first error of any other kind.
 	var firstErr, hungErr error
 	// patience fires when the other brokers have had long enough to improve on best. If one of them is
 	// hung, the loop waits for it even when no request is pending.
@@ -88,10 +97,12 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 				hungErr = r.err
 				continue
 			}
+			// Remember the first error. Skip a result that failed or is no better than best.
 			if firstErr = cmp.Or(firstErr, r.err); r.err != nil || best != nil && r.quality() <= best.quality() {
 				continue
 			}
 			best, patience = &r, time.After(probe.Timeout)
+			// The controller's own status is final. If another node names the controller, ask that too.
 			if s := r.status; s != nil && s.Controller == s.Node {
 				return s, nil
 			} else if s != nil && s.Controller >= 0 {

@@ -21,7 +21,7 @@ type clusterInfo struct {
 	Nodes           []int32 `json:"nodes"`
 	Fenced          []int32 `json:"fenced"`
 	Voters          []int32 `json:"voters"`
-	SilentVoters    []int32 `json:"silentVoters"` // not heard of for 5 s
+	SilentVoters    []int32 `json:"silentVoters"` // no contact for 5 s, or none at all
 	Topics          int     `json:"topics"`
 	Partitions      int     `json:"partitions"`
 	Leaderless      int     `json:"leaderless"`
@@ -71,6 +71,8 @@ func controllerText(t clusterInfo) string {
 	return fmt.Sprintf("node %d, epoch %d", t.Controller, t.Epoch)
 }
 
+// summarize counts the nodes, voters and partitions of the cluster. Empty lists are not nil, so that JSON
+// shows them as [].
 func (s *state) summarize(now time.Time) clusterInfo {
 	t := clusterInfo{
 		ClusterID: s.id, Controller: s.controller, Epoch: -1, Nodes: []int32{}, Fenced: []int32{}, Voters: []int32{}, SilentVoters: []int32{},
@@ -86,6 +88,7 @@ func (s *state) summarize(now time.Time) clusterInfo {
 		t.Epoch = s.quorum.epoch
 		for _, m := range s.quorum.voters {
 			t.Voters = append(t.Voters, m.id)
+			// silence returns a description only for a voter that is unreachable.
 			if s.quorum.silence(m, now) != "" {
 				t.SilentVoters = append(t.SilentVoters, m.id)
 			}
@@ -141,7 +144,7 @@ func nodes(a *cli.App) *cobra.Command {
 						case l.Fenced:
 							state = "fenced"
 						case s.leaderless():
-							state = "unknown" // nobody would fence it
+							state = "unknown" // without a controller, a node that is down is not fenced
 						}
 						if l.Cordoned {
 							state += ",cordoned"

@@ -50,6 +50,7 @@ blocks it. If it is interrupted, the reassignment continues; see pawl cluster mo
 			if err != nil || partition < 0 {
 				return cli.Usage("PARTITION %s: want a number", args[1])
 			}
+			// Exactly one of --to and --cancel must be given.
 			if (to == "") != cancel {
 				return cli.Usage("want either --to or --cancel")
 			}
@@ -154,12 +155,14 @@ func submitReassignments(ctx context.Context, admin *kadm.Client, moves []reassi
 // blockedCheckEvery is the shortest pause between two searches for blocked moves.
 const blockedCheckEvery = time.Second
 
-// await waits until the reassignments have ended, and reports what blocks them.
+// await polls the controller until none of the reassignments is in progress. Meanwhile it shows progress,
+// and prints each cause that blocks a reassignment, such as a node that is down, once.
 func await(ctx context.Context, a *cli.App, moves []reassignment) error {
 	var set kadm.TopicsSet
 	for _, m := range moves {
 		set.Add(m.Topic, m.Partition)
 	}
+	// Erase the progress line at the end.
 	defer a.Progress("")
 	notices, begun := newBlockedNotices(a), time.Now()
 	checkAt := begun.Add(blockedCheckEvery)
@@ -167,10 +170,13 @@ func await(ctx context.Context, a *cli.App, moves []reassignment) error {
 		ongoing, err := admin.ListPartitionReassignments(ctx, set)
 		left := len(ongoing.Sorted())
 		if err == nil && left > 0 && time.Now().After(checkAt) {
+			// The search only adds detail, so its failure does not end the wait.
 			_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 				printBlocked(ctx, client, ongoing, notices)
 				return nil
 			})
+			// A search queries every broker, so it becomes rarer as the wait grows: the pause is a quarter
+			// of the time waited so far, within 1 to 10 times blockedCheckEvery.
 			checkAt = time.Now().Add(max(blockedCheckEvery, min(time.Since(begun)/4, 10*blockedCheckEvery)))
 		}
 		a.Progress(fmt.Sprintf("%d of %d partitions reassigned", len(moves)-left, len(moves)))
@@ -221,6 +227,7 @@ func moves(a *cli.App) *cobra.Command {
 					return err
 				}
 				lines := []movesLine{}
+				// blockers has one entry for each reassignment, in the order of s.moving.Sorted.
 				blockers := s.blockers(ctx, client)
 				for i, m := range s.moving.Sorted() {
 					lines = append(lines, movesLine{m.Topic, m.Partition, m.Replicas, m.AddingReplicas, m.RemovingReplicas, blockers[i]})

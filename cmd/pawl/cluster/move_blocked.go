@@ -13,8 +13,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 )
 
-// blockers returns why each reassignment of s.moving, in sorted order, cannot finish at present,
-// or "". A reassignment ends when all replicas that stay are in sync.
+// blockers returns one entry for each reassignment in s.moving.Sorted: why it cannot finish at present, or
+// "" if no cause is known. It asks the brokers whether their disks are full.
 func (s *state) blockers(ctx context.Context, client *kgo.Client) (causes []string) {
 	moving := s.moving.Sorted()
 	if len(moving) == 0 {
@@ -35,6 +35,10 @@ func (s *state) blockers(ctx context.Context, client *kgo.Client) (causes []stri
 	return causes
 }
 
+// blocker returns why the reassignment of p cannot finish, or "". A reassignment ends when all target
+// replicas are in sync, so it is blocked if the partition has no leader, or if a target replica outside the
+// ISR is down or has a full disk. removing lists the replicas that are not targets, and full the full disks
+// that affect p. p is nil if the metadata lacks the partition.
 func (s *state) blocker(p *kadm.PartitionDetail, removing []int32, full []probe.FullDisk) string {
 	if p == nil {
 		return ""
@@ -54,6 +58,7 @@ func (s *state) blocker(p *kadm.PartitionDetail, removing []int32, full []probe.
 	return ""
 }
 
+// newBlockedNotices returns the printer of blocked reassignments for `pawl cluster move`.
 func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
 	return &rebalance.BlockedNotices{App: a, Cancel: func(topic string, partition int32) string {
 		return fmt.Sprintf("pawl cluster move %s %d --cancel", topic, partition)
@@ -63,6 +68,8 @@ func newBlockedNotices(a *cli.App) *rebalance.BlockedNotices {
 // printBlocked prints the cause of each blocked reassignment in moving. It only adds detail to a command,
 // so it ignores errors.
 func printBlocked(ctx context.Context, client *kgo.Client, moving kadm.ListPartitionReassignmentsResponses, notices *rebalance.BlockedNotices) {
+	// Build only the part of the state that blockers needs: the brokers, which describe fetches, and the
+	// partitions of the topics being reassigned.
 	s, set := &state{moving: moving}, kadm.TopicsSet{}
 	moving.Each(func(m kadm.ListPartitionReassignmentsResponse) { set.Add(m.Topic, m.Partition) })
 	if len(set) == 0 || s.describe(ctx, client) != nil {

@@ -40,14 +40,14 @@ type broker struct {
 	addr     string
 	rack     string
 	fenced   bool // fenced brokers serve no clients
-	cordoned bool
+	cordoned bool // cordoned brokers get no new replicas
 }
 
 // quorum describes the metadata quorum.
 type quorum struct {
 	leader    int32 // -1 if there is none
 	epoch     int32
-	committed int64
+	committed int64 // high watermark of the metadata log
 	voters    []member
 	observers []member
 }
@@ -55,12 +55,12 @@ type quorum struct {
 // member is a voter or an observer of the metadata quorum.
 type member struct {
 	id           int32
-	directory    [16]byte
-	end          int64 // log end offset, or -1 if unknown
-	fetched      int64 // last contact with the leader, in Unix milliseconds; -1 for the leader itself, or never
+	directory    [16]byte // directory id (KIP-853)
+	end          int64    // log end offset, or -1 if unknown
+	fetched      int64    // last contact with the leader, in Unix ms; -1 for the leader itself, or never
 	leader       bool
 	addr         string // peer listener, or empty if unknown
-	host         string
+	host         string // host, port and listenerName are the same listener, for AddRaftVoter
 	port         uint16
 	listenerName string
 }
@@ -102,8 +102,9 @@ func fetchState(ctx context.Context, client *kgo.Client) (*state, error) {
 // leaderless reports whether the quorum is known to have no leader.
 func (s *state) leaderless() bool { return s.quorum != nil && s.quorum.leader < 0 }
 
-// silence describes a voter that has not been heard from recently. It returns "" for any
-// other.
+// silence describes a voter that has never made contact, or none for longer than silentAfter. It returns ""
+// for any other voter, and for the leader. Without a leader, the contact times are those of the node that
+// answered DescribeQuorum.
 func (q *quorum) silence(m member, now time.Time) string {
 	where := "the voter"
 	if m.addr != "" {
@@ -181,6 +182,7 @@ func fetchQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	return q, nil
 }
 
+// members converts the voters or the observers of a response, adds their addresses, and sorts them by id.
 func (q *quorum) members(resp *kmsg.DescribeQuorumResponse, replicas []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) []member {
 	list := make([]member, 0, len(replicas))
 	for _, r := range replicas {

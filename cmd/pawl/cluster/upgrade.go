@@ -71,18 +71,22 @@ and changes nothing. Exits with 1 if a node blocks the upgrade.`,
 	return cmd
 }
 
+// run raises the feature level, or only validates that in a dry run, and records the outcome in r. What
+// prevents the upgrade goes to r.Blockers and is not an error. timeoutMillis is the broker-side timeout.
 func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMillis int32) error {
 	s, err := fetchState(ctx, client)
 	if err != nil {
 		return err
 	}
 	levels := s.featureLevels(ctx, client)
+	// A cluster that reports no level is at LevelBase. One that is newer than this program keeps its level.
 	r.From = max(levels.finalized, metadata.LevelBase)
 	r.To = max(r.From, metadata.NewestLevel)
 	if r.From == r.To {
 		return nil
 	}
-	// The controller checks the nodes too, but an old one does not know the request.
+	// The controller checks the nodes too, but one of an old release does not support UpdateFeatures. A node
+	// that is not fenced and did not respond is left to the controller's check.
 	for _, b := range s.brokers {
 		switch level, responded := levels.supported[b.id]; {
 		case b.fenced:
@@ -96,12 +100,15 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 			return err
 		}
 	}
+	// Reaching LevelCleanup starts retention and compaction, so a dry run shows what they would delete.
 	if r.DryRun && r.From < metadata.LevelCleanup {
 		r.Cleanup, err = s.estimateCleanup(ctx, client, time.Now())
 	}
 	return err
 }
 
+// updateFeatures sends UpdateFeatures (KIP-584). If the controller rejects the level with an explanation,
+// that is added to r.Blockers instead of being returned.
 func (r *upgradeResult) updateFeatures(ctx context.Context, client *kgo.Client, timeoutMillis int32) error {
 	const upgradeOnly = 1
 	req := kmsg.NewPtrUpdateFeaturesRequest()
@@ -146,6 +153,8 @@ type featureLevels struct {
 	supported map[int32]metadata.FeatureLevel // by broker, if it responded
 }
 
+// featureLevels asks the unfenced brokers for their levels, and omits those that do not respond in time. A
+// broker that does not list the feature supports only LevelBase.
 func (s *state) featureLevels(ctx context.Context, client *kgo.Client) featureLevels {
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()

@@ -27,9 +27,9 @@ type memberLine struct {
 	Role      string `json:"role"` // leader, voter or observer
 	Directory string `json:"directory"`
 	Address   string `json:"address"`
-	End       int64  `json:"end"` // log end offset, or -1 if unknown
-	Lag       int64  `json:"lag"` // -1 if unknown
-	HeardMs   int64  `json:"heardMillisAgo"`
+	End       int64  `json:"end"`            // log end offset, or -1 if unknown
+	Lag       int64  `json:"lag"`            // -1 if unknown
+	HeardMs   int64  `json:"heardMillisAgo"` // time since its last contact; -1 for the leader, or never
 }
 
 func voters(a *cli.App) *cobra.Command {
@@ -77,9 +77,10 @@ func needQuorum(ctx context.Context, client *kgo.Client) (*quorum, error) {
 	return q, err
 }
 
+// lines returns the voters and then the observers. Lag is measured from the leader's log end offset.
 func (q *quorum) lines(now time.Time) []memberLine {
 	lines := []memberLine{}
-	end := int64(-1)
+	end := int64(-1) // the leader's log end offset, if known
 	for _, m := range q.voters {
 		if m.leader {
 			end = m.end
@@ -141,8 +142,11 @@ func removeVoter(a *cli.App) *cobra.Command {
 		Example: "  pawl cluster voters remove 2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeVoters(cmd.Context(), a, args[0], "removed", func(ctx context.Context, client *kgo.Client, q *quorum, node int32) error {
+				// A node that is still an observer may have a promotion in progress, so the request is sent
+				// for it too. notVoter is returned only if the controller confirms that the node is not a
+				// voter.
 				m, notVoter := findMember(q.voters, node, q.observers, "is not a voter")
-				if notVoter != nil { // it may be an observer that is being promoted
+				if notVoter != nil {
 					var err error
 					if m, err = findMember(q.observers, node, nil, ""); err != nil {
 						return err
@@ -204,7 +208,7 @@ func changeVoters(ctx context.Context, a *cli.App, node, done string, change fun
 	})
 }
 
-// printDone prints the result of a voter change.
+// printDone prints a result such as "added node 4 to the voters". done is the verb and where its object.
 func printDone(a *cli.App, node int32, done, where string) error {
 	return a.Print(struct {
 		Node int32  `json:"node"`

@@ -21,12 +21,12 @@ const bitnamiPrefix = "KAFKA_CFG_"
 // imageDataDir is the default of pawl's container image.
 const imageDataDir = "/var/lib/pawl/data"
 
-// bitnami is the part of an environment for Bitnami's image that applies only once the
-// listeners are known.
+// bitnami is the part of an environment for Bitnami's image that applies only once the listeners are known.
+// secureBitnami turns it into keys after all other sources have been read.
 type bitnami struct {
 	// credentials has those of credentialVariables that are set.
 	credentials map[string]string
-	// certDirs are searched for the stores, in order.
+	// certDirs are searched, in order, for the TLS key store and trust store.
 	certDirs []string
 	// secured is set if the environment configures TLS, SASL or listeners in the image's way. The image's
 	// security defaults then apply.
@@ -42,19 +42,23 @@ var tlsVariables = map[string][]string{
 }
 
 var (
+	// listenerAuthVariable matches the variable that sets ssl.client.auth for the listener that it names.
 	listenerAuthVariable = regexp.MustCompile(`^KAFKA_TLS_(.+)_CLIENT_AUTH$`)
 	// voterDirectory is the directory id that ends each entry of KAFKA_INITIAL_CONTROLLERS.
 	voterDirectory = regexp.MustCompile(`:[\w-]{22}(,|$)`)
-	// protocolInKey restores the listener names that contain an underscore.
+	// protocolInKey restores the listener names SASL_SSL and SASL_PLAINTEXT in a key, after keyOfVariable
+	// has turned their underscores into dots.
 	protocolInKey = strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.")
 )
 
-// takeBitnami reads the variables of Bitnami's image, and removes them from variables.
+// takeBitnami applies the variables of Bitnami's image, and removes them from variables. In a Bitnami setup
+// it also sets l.bitnami, reads the server.properties that is mounted at Bitnami's path, and makes Bitnami's
+// volume the default data directory.
 func (l *loader) takeBitnami(variables map[string]string) error {
 	if err := readVariableFiles(variables); err != nil {
 		return err
 	}
-	count := len(variables)
+	count := len(variables) // before Bitnami's variables are removed
 	pop := func(name string) string {
 		defer delete(variables, name)
 		return variables[name]
@@ -67,13 +71,15 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 	pop("KAFKA_CLIENT_SASL_MECHANISM")
 
 	settings := b.extract(variables)
-	inImage := variables[configDirVariable] != ""
+	inImage := variables[configDirVariable] != "" // pawl's container image sets this variable
 	// This is not a Bitnami setup if no variable was consumed above, unless pawl's own image finds a
 	// server.properties mounted at Bitnami's path.
 	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
 		return nil
 	}
 	l.bitnami = b
+	// Keep the data in Bitnami's volume if that exists and the operator has not chosen a directory. before
+	// is the earlier choice, which keepUsedDataDir may restore.
 	_, given := l.values["log.dirs"]
 	before := setting{"log.dirs", l.text("log.dirs"), cmp.Or(l.values["log.dirs"].from, "default")}
 	if exists(volume) && (!given || before.value == imageDataDir) {
@@ -91,11 +97,14 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 	return nil
 }
 
-// extract moves the variables for keys to settings, in ascending precedence, and those for
-// credentials to b.
+// extract removes from variables those of Bitnami's image that set keys or credentials. It stores the
+// credentials in b, and returns the settings in ascending precedence: first the generic KAFKA_CFG_
+// variables, then the dedicated ones such as KAFKA_TLS_TYPE. A dedicated variable that is empty sets
+// nothing.
 func (b *bitnami) extract(variables map[string]string) []setting {
 	var keys, overrides []setting
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		// targets are the keys that a dedicated variable sets.
 		value, targets := variables[name], tlsVariables[name]
 		if m := listenerAuthVariable.FindStringSubmatch(name); m != nil {
 			targets = []string{"listener.name." + strings.ToLower(m[1]) + ".ssl.client.auth"}
@@ -105,10 +114,10 @@ func (b *bitnami) extract(variables map[string]string) []setting {
 			keys = append(keys, setting{protocolInKey.Replace(keyOfVariable(rest)), value, fromEnvironment + name})
 		case name == "KAFKA_INITIAL_CONTROLLERS":
 			targets, value = []string{votersKey}, voterDirectory.ReplaceAllString(value, "$1")
-		case targets != nil:
+		case targets != nil: // a TLS variable
 			b.secured = b.secured || value != ""
 		case !slices.Contains(credentialVariables, name):
-			continue
+			continue // not one of Bitnami's, so it stays in variables
 		case value != "":
 			b.credentials[name], b.secured = value, true
 		}
@@ -124,6 +133,7 @@ func (b *bitnami) extract(variables map[string]string) []setting {
 // data is there and not in the new directory. Releases that ignored those variables wrote it there.
 func (l *loader) keepUsedDataDir(before setting) {
 	dir := l.text("log.dirs")
+	// Keep the new value if the earlier directory has no data, or if a different new one has data too.
 	if !anyFormatted(before.value) || dir != before.value && anyFormatted(dir) {
 		return
 	}

@@ -20,6 +20,8 @@ const (
 	bitnamiDefault = "the default of Bitnami's image"
 )
 
+// credentialVariables are three pairs of user and password variables: for clients, for the inter-broker
+// listener and for the controller listener. checkCredentialsAreUsed relies on this order.
 var credentialVariables = []string{clientUsers, clientPasswords, interBrokerUser, interBrokerPassword, controllerUser, controllerPassword}
 
 // account is a SASL user. from is the variable that has its password.
@@ -33,6 +35,7 @@ func (l *loader) secureBitnami() error {
 	if b == nil {
 		return nil
 	}
+	// Listeners that are configured by KAFKA_CFG_ variables also turn on the image's security defaults.
 	for _, key := range []string{"listeners", "listener.security.protocol.map"} {
 		b.secured = b.secured || strings.HasPrefix(l.values[key].from, fromEnvironment+bitnamiPrefix)
 	}
@@ -40,9 +43,13 @@ func (l *loader) secureBitnami() error {
 		return nil
 	}
 	const interBrokerKey = "inter.broker.listener.name"
+	// The image's inter-broker listener is INTERNAL by default. That is applied only if INTERNAL has TLS or
+	// SASL.
 	if _, given := l.values["security.inter.broker.protocol"]; !given && isSecure(l.protocol("INTERNAL")) {
 		l.fill(setting{interBrokerKey, "INTERNAL", bitnamiDefault})
 	}
+	// interBroker and controller are listener names. The controller listener is the first of
+	// controller.listener.names, or CONTROLLER if that list is empty.
 	interBroker := strings.ToUpper(cmp.Or(l.text(interBrokerKey), l.text("security.inter.broker.protocol")))
 	controller := strings.ToUpper(append(splitList(l.text("controller.listener.names")), "CONTROLLER")[0])
 	listeners := []string{interBroker, controller}
@@ -65,7 +72,9 @@ func (l *loader) fill(s setting) {
 	}
 }
 
-// fillStores finds the stores under the names that the image gives them.
+// fillStores sets the TLS key store and trust store, if any of the named listeners uses TLS. It looks in the
+// certificate directories for the file names that the image expects. As in the image, a listener with the
+// protocol SSL makes client certificates required by default.
 func (l *loader) fillStores(listeners []string) error {
 	if !slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name).TLS() }) {
 		return nil
@@ -73,11 +82,15 @@ func (l *loader) fillStores(listeners []string) error {
 	if slices.ContainsFunc(listeners, func(name string) bool { return l.protocol(name) == "SSL" }) {
 		l.fill(setting{"ssl.client.auth", "required", bitnamiDefault})
 	}
+	// Each entry is a key and the name of the file that supplies it.
 	files := [][2]string{{"ssl.keystore.location", "kafka.keystore.jks"}, {"ssl.truststore.location", "kafka.truststore.jks"}}
 	if strings.EqualFold(l.text("ssl.keystore.type"), "PEM") {
 		files = [][2]string{{"ssl.keystore.key", "kafka.keystore.key"}, {"ssl.keystore.certificate.chain", "kafka.keystore.pem"}, {"ssl.truststore.location", "kafka.truststore.pem"}}
 	}
-	given := map[bool]bool{ // by whether it is the key store
+	// given[true] says that the operator has already configured the key store, and given[false] the trust
+	// store. A trust store given as ssl.truststore.location needs no test here, since fill does not replace
+	// it.
+	given := map[bool]bool{
 		true:  l.values["ssl.keystore.location"].value+l.values["ssl.keystore.key"].value != "",
 		false: l.values["ssl.truststore.certificates"].value != "",
 	}
@@ -88,6 +101,7 @@ func (l *loader) fillStores(listeners []string) error {
 			continue
 		}
 		value := filepath.Join(l.bitnami.certDirs[i], name)
+		// The PEM keys take the file's content instead of its path.
 		if !strings.HasSuffix(key, ".location") {
 			text, err := os.ReadFile(value)
 			if err != nil {
@@ -100,14 +114,17 @@ func (l *loader) fillStores(listeners []string) error {
 	return nil
 }
 
-// fillUsers writes the JAAS entries of the SASL listeners, and the first SCRAM users.
+// fillUsers turns the credential variables into settings: a JAAS entry for each SASL listener and mechanism,
+// and pawl.bootstrap.scram.users, the SCRAM users that a new cluster creates. listeners names the listeners
+// that use SASL. interBroker and controller name the listeners with those roles.
 func (l *loader) fillUsers(listeners []string, interBroker, controller string) error {
 	b := l.bitnami
 	clients, err := b.clients()
 	if err != nil {
 		return err
 	}
-	// A dedicated controller creates the SCRAM users of the brokers' listeners.
+	// A dedicated controller is exempt from the check: it needs the credentials of listeners that only the
+	// brokers have, because it creates their SCRAM users.
 	if l.text("process.roles") != "controller" {
 		if err := l.checkCredentialsAreUsed(listeners, interBroker, controller); err != nil {
 			return err
@@ -118,6 +135,8 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 		l.fill(setting{mechanismsKey, mechanisms, bitnamiDefault})
 	}
 	interBrokerMechanism, controllerMechanism := l.text("sasl.mechanism.inter.broker.protocol"), l.text("sasl.mechanism.controller.protocol")
+	// broker and voter are the accounts with which nodes log in on the inter-broker and controller
+	// listeners. Each is a list of at most one.
 	broker, voter := b.node(interBrokerUser, interBrokerPassword, "user"), b.node(controllerUser, controllerPassword, "controller_user")
 	for _, name := range listeners {
 		prefix := "listener.name." + strings.ToLower(name) + "."
@@ -130,6 +149,8 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 		default:
 			l.fillJAAS(prefix, enabled, clients, nil)
 		}
+		// Collect the mechanisms of all client listeners: clients need a SCRAM user for each SCRAM
+		// mechanism.
 		if name != controller {
 			mechanisms += "," + enabled
 		}
@@ -138,6 +159,7 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 	if err := cmp.Or(users.add(mechanisms, clients), users.add(interBrokerMechanism, broker), users.add(controllerMechanism, voter)); err != nil {
 		return err
 	}
+	// Messages attribute the setting to the password variable of the first account.
 	if len(users) > 0 {
 		l.fill(setting{"pawl.bootstrap.scram.users", strings.Join(slices.Sorted(maps.Values(users)), ";"), fromEnvironment + slices.Concat(clients, broker, voter)[0].from})
 	}
@@ -156,6 +178,8 @@ func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, contro
 			continue
 		}
 		problem := fmt.Sprintf("%s%s has no effect, because its listener does not use SASL in listener.security.protocol.map", fromEnvironment, name)
+		// i/2 is the variable's pair. It is an error if the credentials are the clients' (pair 0), or if no
+		// listener at all uses SASL.
 		if !used[0] && (i/2 == 0 || len(listeners) == 0) {
 			return fmt.Errorf("%w: %s; remove the variable to accept that", ErrUnsupported, problem)
 		}
@@ -182,7 +206,8 @@ func (b *bitnami) clients() (accounts []account, err error) {
 	return accounts, nil
 }
 
-// node returns the account with which nodes log in, if it has a password.
+// node returns the account with which nodes log in to each other, as a list of one. It returns nil if the
+// password variable is not set.
 func (b *bitnami) node(userVariable, passwordVariable, defaultUser string) []account {
 	if b.credentials[passwordVariable] == "" {
 		return nil
@@ -190,6 +215,7 @@ func (b *bitnami) node(userVariable, passwordVariable, defaultUser string) []acc
 	return []account{{cmp.Or(b.credentials[userVariable], defaultUser), b.credentials[passwordVariable], passwordVariable}}
 }
 
+// mechanismSet returns the distinct SASL mechanisms of a comma-separated list, in upper case and sorted.
 func mechanismSet(list string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(splitList(strings.ToUpper(list)))))
 }
@@ -201,6 +227,8 @@ var jaasEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 // which this node logs in.
 func (l *loader) fillJAAS(prefix, mechanisms string, clients, node []account) {
 	for _, mechanism := range mechanismSet(mechanisms) {
+		// A SCRAM entry has only this node's login, since SCRAM users are stored in the metadata. A PLAIN
+		// entry also lists every user that it accepts. An entry without any account is not written.
 		entry, accounts := "scram.ScramLoginModule required", node
 		option := func(name, value string) {
 			entry += ` "` + jaasEscaper.Replace(name) + `"="` + jaasEscaper.Replace(value) + `"`
@@ -226,6 +254,8 @@ func (l *loader) fillJAAS(prefix, mechanisms string, clients, node []account) {
 // scramUsers has the entries of pawl.bootstrap.scram.users, by mechanism and user.
 type scramUsers map[[2]string]string
 
+// add adds an entry for each account under each SCRAM mechanism in the comma-separated list. It ignores
+// other mechanisms.
 func (u scramUsers) add(mechanisms string, accounts []account) error {
 	for _, mechanism := range mechanismSet(mechanisms) {
 		for i := 0; i < len(accounts) && strings.HasPrefix(mechanism, "SCRAM-SHA-"); i++ {
@@ -243,7 +273,9 @@ func (u scramUsers) add(mechanisms string, accounts []account) error {
 	return nil
 }
 
-// hint names what Bitnami's image takes a missing key from, or returns "".
+// hint returns a suffix for the error about a missing security key, which names the variables or files from
+// which Bitnami's image would take it. It returns "" if there are none, or if the image's security defaults
+// do not apply. b may be nil.
 func (b *bitnami) hint(key string) string {
 	switch {
 	case b == nil || !b.secured:

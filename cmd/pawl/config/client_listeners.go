@@ -17,7 +17,8 @@ type Listener struct {
 // imageListeners is the default of pawl's container image.
 const imageListeners = "PLAINTEXT://0.0.0.0:9092"
 
-// readListeners pairs listeners with advertised.listeners.
+// readListeners pairs the client listeners in listeners with those in advertised.listeners, by name, and
+// stores them in s. Errors name the source (file, flag or variable) of the setting.
 func (l *loader) readListeners(s *Serve) error {
 	bound, err := l.clientEndpoints("listeners")
 	advertised, advertisedErr := l.clientEndpoints("advertised.listeners")
@@ -26,10 +27,12 @@ func (l *loader) readListeners(s *Serve) error {
 	}
 	from := l.values["advertised.listeners"].from
 	_, given := l.values["listeners"]
+	// fromImage means that the advertised addresses come from a variable of Kafka's or Bitnami's image.
 	fromImage := from == fromEnvironment+"KAFKA_ADVERTISED_LISTENERS" || from == fromEnvironment+bitnamiPrefix+"ADVERTISED_LISTENERS"
 	switch {
-	// A single listener and a single advertised address belong together even if their names differ,
-	// because --listen and --advertise take no name.
+	// A single listener and a single advertised address belong together even if their names differ, because
+	// --listen and --advertise take no name. Their protocols must match, unless the name is only the
+	// PLAINTEXT that --advertise implies. An image's variable without listeners is left to the next case.
 	case len(bound) == 1 && len(advertised) == 1 && (given || !fromImage) &&
 		(l.protocol(bound[0].name) == l.protocol(advertised[0].name) || from == "--advertise" && advertised[0].name == "PLAINTEXT"):
 		advertised[0].name = bound[0].name
@@ -51,9 +54,12 @@ func (l *loader) readListeners(s *Serve) error {
 		if i < 0 {
 			return fmt.Errorf("%s: %w: advertised.listeners: %s is not in listeners", from, ErrValue, e.name)
 		}
+		// As in Kafka, an empty host stands for the machine's name.
 		if strings.HasPrefix(e.addr, ":") {
 			e.addr = hostname() + e.addr
 		}
+		// Only a sole plaintext listener may advertise an address that cannot be dialed, such as 0.0.0.0.
+		// checkAdvertised decides later whether a wildcard is acceptable.
 		if err := checkDialable(e.addr); err != nil && (len(all) > 1 || isSecure(l.protocol(e.name))) {
 			return fmt.Errorf("%s: %w: advertised.listeners: %w", from, ErrValue, err)
 		}
@@ -62,14 +68,15 @@ func (l *loader) readListeners(s *Serve) error {
 	if len(all) > 0 {
 		s.Listen, s.Advertise = all[0].Listen, all[0].Advertise
 	}
+	// Listen and Advertise fully describe a sole listener named PLAINTEXT, so Listeners stays nil for it.
 	if len(all) != 1 || all[0].Name != "PLAINTEXT" {
 		s.Listeners = all
 	}
 	return nil
 }
 
-// checkAdvertised rejects a wildcard as the advertised address. A single node can use the
-// address of each connection instead.
+// checkAdvertised rejects a wildcard as the advertised address of a node that has or may have peers. For a
+// single node it clears the address, so that each client is told the address that it connected to.
 func (l *loader) checkAdvertised(s *Serve) error {
 	if s.Advertise == "" || !isWildcard(s.Advertise) {
 		return nil

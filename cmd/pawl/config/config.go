@@ -102,11 +102,11 @@ type Flags struct {
 
 	flags  *pflag.FlagSet
 	values map[string]*string // by flag
-	file   string
-	set    []string
+	file   string             // --config
+	set    []string           // --set, as key=value
 }
 
-// flagKeys says which key each flag sets.
+// flagKeys says which key each flag sets. prefix is put before a value that does not name a listener.
 var flagKeys = []struct{ flag, key, prefix, usage string }{
 	{"data-dir", "log.dirs", "", "the data directory, or several separated by commas"},
 	{"listen", "listeners", "PLAINTEXT://", "client listener, host:port"},
@@ -137,6 +137,7 @@ func (f *Flags) Register(flags *pflag.FlagSet) {
 func (f *Flags) Load(environ []string) (Serve, error) {
 	variables := parseEnvironment(environ)
 	l := &loader{values: map[string]setting{}, imageClusterID: variables["CLUSTER_ID"]}
+	// The sources are read in ascending order of precedence.
 	if f.file != "" {
 		if err := l.takeFile("--config", f.file); err != nil {
 			return Serve{}, err
@@ -168,6 +169,7 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 			}
 		}
 	}
+	// Derive defaults last, since they depend on which keys are set.
 	if err := l.secureBitnami(); err != nil {
 		return Serve{}, err
 	}
@@ -175,10 +177,11 @@ func (f *Flags) Load(environ []string) (Serve, error) {
 	return l.serve(f.MemoryLimitBytes)
 }
 
-// loader collects settings. A later one replaces an earlier one.
+// loader collects settings from all sources. A later setting of a key replaces an earlier one. Its take
+// methods read a source, and its read methods fill in a Serve from the result.
 type loader struct {
-	values   map[string]setting
-	ignored  []string // keys of Kafka that have no meaning in pawl
+	values   map[string]setting // by key; a key that is left at its default is absent
+	ignored  []string           // keys of Kafka that have no meaning in pawl
 	warnings []string
 	// misleading describes settings that pawl cannot honor. They stop a new node, and are warnings on a
 	// node that has data.
@@ -218,15 +221,17 @@ func (l *loader) take(settings []setting) error {
 		if s.key == "node.id" && s.value == "-1" { // Kafka's value for an id that is not set
 			continue
 		}
+		// def is nil for a key that is known only to package security or by its prefix.
 		def, known := find(s.key)
 		switch {
 		case !known:
 			return fmt.Errorf("%s: %w %q: %s", s.from, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/configuration.md"))
-		case security.Owns(s.key):
+		case security.Owns(s.key): // not ignored: readSecurity validates and applies it
 		case def == nil || def.Inert:
 			l.ignored = append(l.ignored, s.key)
 		}
 		if def != nil {
+			// Expand a unit, as in 64MiB.
 			if takesSize(def) {
 				s.value = bytesOf(s.value)
 			}
@@ -266,6 +271,7 @@ func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkProviders(), l.readDataDirs(&s)); err != nil {
 		return Serve{}, err
 	}
+	// The broker core gets the keys that it defines, except for passwords, private keys and certificates.
 	var set []metadata.Config
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
 		if def, _ := find(key); def != nil && !isHostKey(key) && !isSecret(def) {
@@ -278,13 +284,17 @@ func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 	if err := l.readListeners(&s); err != nil {
 		return Serve{}, err
 	}
+	// take has validated the list.
 	s.Controllers, _ = parseControllers(l.text("controller.quorum.voters"))
 	s.PeerListen, s.PeerAdvertise, s.HTTP = l.text("pawl.peer.listen"), l.text("pawl.peer.advertise"), l.text("pawl.http.listen")
 	s.HTTPServer = l.httpServer()
 	s.NodeID, s.Rack, s.ClusterID = metadata.NodeID(l.int("node.id")), l.text("broker.rack"), l.text("cluster.id")
 	_, explicitHTTP := l.values["pawl.http.listen"]
+	// process.roles being set is the sign of a configuration that was written for Kafka.
 	s.HTTPFallback = !explicitHTTP && l.text(metadata.RoleConfig) != ""
 	l.readImageClusterID(&s)
+	// All of these run, in order, and the first error is returned. rejectMisleading must come last, because
+	// the earlier steps add to l.misleading.
 	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.checkCordon(), l.rejectMisleading(&s)); err != nil {
 		return Serve{}, err
 	}
@@ -310,7 +320,8 @@ func (l *loader) serve(memoryLimitBytes int64) (s Serve, err error) {
 	return s, nil
 }
 
-// millis returns the longest duration for -1, which means never.
+// millis returns the value of a key in milliseconds as a duration. A negative value, which means never, and
+// one that would overflow yield the longest duration.
 func (l *loader) millis(key string) time.Duration {
 	if n := l.int(key); n >= 0 && n <= math.MaxInt64/int64(time.Millisecond) {
 		return time.Duration(n) * time.Millisecond

@@ -10,10 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/host"
 )
 
-// readDataDirs chooses among log.dirs, log.dir and metadata.log.dir. It never abandons a
-// directory with data for an empty one.
+// readDataDirs sets the data directories of s from log.dirs, log.dir and metadata.log.dir. s.DataDir is the
+// one that holds the metadata log. It never abandons a directory with data for an empty one. A directory is
+// called formatted once a node has used it.
 func (l *loader) readDataDirs(s *Serve) error {
 	dirs, hasDirs := l.values["log.dirs"]
+	// As in Kafka, log.dirs takes precedence over log.dir. The exception is a node whose data is only in
+	// log.dir.
 	if dir, ok := l.values["log.dir"]; ok && !slices.EqualFunc(SplitDirs(dir.value), SplitDirs(dirs.value), samePath) {
 		used := dirs
 		if !hasDirs || anyFormatted(dir.value) && !anyFormatted(dirs.value) {
@@ -26,9 +29,10 @@ func (l *loader) readDataDirs(s *Serve) error {
 	}
 	const key = "metadata.log.dir"
 	paths := SplitDirs(l.text("log.dirs"))
+	// first is the directory for the metadata log. The switch puts it at the front of paths.
 	first := cmp.Or(l.text(key), paths[0])
 	switch i := slices.IndexFunc(paths, func(path string) bool { return samePath(path, first) }); {
-	case i >= 0:
+	case i >= 0: // it is one of log.dirs
 		paths = slices.Concat(paths[i:i+1], paths[:i], paths[i+1:])
 	// A dedicated controller has no partitions, so it uses only metadata.log.dir, unless log.dirs has
 	// data.
@@ -38,7 +42,7 @@ func (l *loader) readDataDirs(s *Serve) error {
 		// Releases with one data directory have ignored the key, so such a node must still start.
 		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it; "+
 			"to put the metadata log on another disk, move that whole directory there while the node is stopped, and change its path in log.dirs", l.values[key].from, key, paths[0]))
-	default:
+	default: // a separate directory, which gets no partitions
 		paths, s.MetadataOnly = slices.Insert(paths, 0, first), true
 	}
 	if s.DataDir = paths[0]; len(paths) > 1 {

@@ -37,11 +37,14 @@ var secretVariables = map[string]string{
 // fromEnvironment precedes a variable's name in setting.from.
 const fromEnvironment = "environment "
 
-// keyOfVariable converts a variable's name after its prefix.
+// keyOfVariable converts the part of a variable's name after its prefix to a key. As in Kafka's image, "_"
+// stands for ".", "__" for "_" and "___" for "-".
 func keyOfVariable(rest string) string {
 	return strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest))
 }
 
+// parseEnvironment returns the variables by name. It omits those that Kubernetes generates for Services,
+// which can look like settings.
 func parseEnvironment(environ []string) map[string]string {
 	variables := map[string]string{}
 	for _, variable := range environ {
@@ -70,7 +73,7 @@ func (l *loader) takeEnvironment(variables map[string]string) error {
 		return err
 	}
 	l.forbidsPlaintext = slices.Contains([]string{"no", "false"}, strings.ToLower(variables["ALLOW_PLAINTEXT_LISTENER"]))
-	for _, name := range slices.Sorted(maps.Keys(variables)) { // KAFKA_ before PAWL_
+	for _, name := range slices.Sorted(maps.Keys(variables)) { // PAWL_ sorts after KAFKA_, so it wins
 		prefix, rest, _ := strings.Cut(name, "_")
 		if prefix != "KAFKA" && prefix != "PAWL" || rest == "" || slices.Contains(otherVariables, name) {
 			continue
@@ -79,6 +82,7 @@ func (l *loader) takeEnvironment(variables map[string]string) error {
 		if err := s.applyImageConventions(name); err != nil {
 			return err
 		}
+		// The prefix can double as the start of the key: PAWL_MEMORY_MAX sets pawl.memory.max.
 		if _, known := find("pawl." + s.key); known && prefix == "PAWL" {
 			s.key = "pawl." + s.key
 		}
@@ -89,7 +93,8 @@ func (l *loader) takeEnvironment(variables map[string]string) error {
 	return nil
 }
 
-// takeVariable allows unknown KAFKA_ variables, since images also have them for their scripts.
+// takeVariable applies a setting from the environment. An unknown KAFKA_ variable is usually only a warning
+// (see ignoreVariable), since container images also use that prefix for their scripts.
 func (l *loader) takeVariable(s setting) error {
 	if _, known := find(s.key); !known && strings.HasPrefix(s.from, fromEnvironment+"KAFKA_") {
 		return l.ignoreVariable(s)
@@ -97,7 +102,8 @@ func (l *loader) takeVariable(s setting) error {
 	return l.take([]setting{s})
 }
 
-// applyImageConventions translates the variables that the scripts of Kafka's image read.
+// applyImageConventions rewrites the key and value of s if name is a variable that the scripts of Kafka's
+// image treat specially: the JAAS file in KAFKA_OPTS, the log level, and secretVariables.
 func (s *setting) applyImageConventions(name string) error {
 	switch key := secretVariables[name]; {
 	case name == "KAFKA_OPTS" && jaasFileOption(s.value) != "":

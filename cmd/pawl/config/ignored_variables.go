@@ -31,9 +31,11 @@ var (
 // securityRequest is an ignored variable that asks for TLS or SASL.
 type securityRequest struct{ problem, value string }
 
-// ignoreVariable reports an unknown KAFKA_ variable. It is an error if it misspells a
-// security key. Messages omit the value, which may be a password.
+// ignoreVariable handles a KAFKA_ variable that is not a key. Depending on what it appears to ask for, it is
+// an error at once (a misspelled security key), is left to checkIgnoredSecurity (l.unprotected), stops only
+// a new node (l.misleading), or is a warning. Messages omit the value, which may be a password.
 func (l *loader) ignoreVariable(s setting) error {
+	// near is the key that the variable probably misspells, or "".
 	name, near := strings.TrimPrefix(s.from, fromEnvironment), suggest(s.key)
 	problem := fmt.Sprintf("environment variable %s is no configuration key", name)
 	if prefix := "KAFKA_"; near != "" {
@@ -42,6 +44,8 @@ func (l *loader) ignoreVariable(s setting) error {
 		}
 		problem += fmt.Sprintf("; did you mean %s%s?", prefix, strings.ToUpper(strings.ReplaceAll(near, ".", "_")))
 	}
+	// asks is false if the variable cannot be a request to secure this node: its value turns protection off,
+	// or it concerns another component.
 	switch asks := !insecureValue.MatchString(s.value) && !otherComponent.MatchString(name); {
 	case asks && (security.Owns(near) || near == "authorizer.class.name"):
 		return fmt.Errorf("%w: %s", ErrUnsupported, problem)
@@ -64,6 +68,8 @@ func (l *loader) ignoreVariable(s setting) error {
 func (l *loader) checkIgnoredSecurity(s *Serve) error {
 	secure := func(c Listener) bool { return isSecure(l.protocol(c.Name)) }
 	listeners := s.clientListeners()
+	// A node without a client listener has an empty s.Listen. clientListeners returns a PLAINTEXT entry even
+	// then, which must not count.
 	if i := slices.IndexFunc(listeners, func(c Listener) bool { return !secure(c) }); l.forbidsPlaintext && i >= 0 && s.Listen != "" {
 		return fmt.Errorf("%w: listener %s is PLAINTEXT, which the variable ALLOW_PLAINTEXT_LISTENER forbids", ErrUnsupported, listeners[i].Name)
 	}

@@ -66,10 +66,13 @@ func find(name string) (def *metadata.ConfigDef, known bool) {
 			}
 		}
 	}
+	// missingProtection recognizes Kafka's security keys that pawl lacks. They count as known, so that
+	// checkSecurity can reject them with an explanation.
 	return nil, security.Owns(name) || strings.HasPrefix(name, "listener.name.") || missingProtection(name) != "" || slices.ContainsFunc(ignoredPrefixes, func(f string) bool { return strings.HasPrefix(name, f) })
 }
 
-// isHostKey reports whether a key is absent from the node's table.
+// isHostKey reports whether a key is absent from the broker core's table, metadata.BrokerConfigs. Unlike
+// membership in hostKeys, it is false for a key that both tables define.
 func isHostKey(name string) bool {
 	return !slices.ContainsFunc(metadata.BrokerConfigs(), func(d *metadata.ConfigDef) bool { return d.Name == name })
 }
@@ -115,6 +118,7 @@ func takesSize(def *metadata.ConfigDef) bool {
 // bytesOf turns 64MiB into 67108864 and leaves everything else as it is.
 func bytesOf(value string) string {
 	for _, u := range units {
+		// The bound on n keeps the shift from overflowing.
 		digits, ok := strings.CutSuffix(value, u.suffix)
 		if n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64); ok && err == nil && n >= 0 && n < 1<<(62-u.shift) {
 			return strconv.FormatInt(n<<u.shift, 10)

@@ -35,6 +35,7 @@ func Markdown() string {
 	for _, prefix := range ignoredPrefixes {
 		prefixes = append(prefixes, code(prefix))
 	}
+	// A security key without a description applies only to Java, so the page lists just its name.
 	var secure, javaOnly []string
 	for _, k := range security.Keys() {
 		if k.Doc == "" {
@@ -50,6 +51,7 @@ func Markdown() string {
 	).Replace(page)
 }
 
+// dynamic returns the table cell that says whether a key can be changed while the broker runs.
 func dynamic(d *metadata.ConfigDef) string {
 	if d.ReadOnly || slices.Contains(hostKeys, d) {
 		return ""
@@ -88,7 +90,8 @@ func row(d *metadata.ConfigDef, cells ...string) string {
 	return fmt.Sprintf("| `%s` | %s | %s |", d.Name, strings.Join(cells, " | "), d.Doc)
 }
 
-// all returns every key once, by name.
+// all returns the broker keys, sorted by name. Where hostKeys and the broker core define the same key, it
+// returns the definition in hostKeys.
 func all() []*metadata.ConfigDef {
 	keys := slices.Clone(hostKeys)
 	for _, d := range metadata.BrokerConfigs() {

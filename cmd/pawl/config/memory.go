@@ -7,6 +7,8 @@ import (
 )
 
 const (
+	// The budget is the memory for all in-flight requests. It must be at least twice the size limit of a
+	// single request.
 	budgetKey, requestKey = "pawl.memory.max", "socket.request.max.bytes"
 
 	// minRequestMemoryBytes is the lowest default of pawl.memory.max. It leaves room
@@ -30,18 +32,23 @@ func (l *loader) explicitInt(key string) int64 {
 // from the memory available to the process, which is unlimited if limitBytes is 0.
 func (l *loader) fitMemoryDefaults(limitBytes int64) {
 	const cleanerKey = "log.cleaner.dedupe.buffer.size"
+	// Raise the default budget if the request size limit needs it.
 	if _, explicit := l.values[budgetKey]; !explicit && 2*l.int(requestKey) > l.int(budgetKey) {
 		l.values[budgetKey] = setting{budgetKey, strconv.FormatInt(2*l.int(requestKey), 10), requestKey}
 	}
 	if limitBytes <= 0 {
 		return
 	}
+	// lower reduces a key to bytes, with a warning. It never raises a value.
 	lower := func(key string, bytes int64) {
 		if bytes < l.int(key) {
 			l.values[key] = setting{key, strconv.FormatInt(bytes, 10), "the memory limit"}
 			l.warnings = append(l.warnings, fmt.Sprintf("%s defaults to %d because the process is limited to %d bytes of memory", key, bytes, limitBytes))
 		}
 	}
+	// Unless it was set or raised above, limit the budget to a quarter of the process's memory. It must
+	// still hold two requests of the size that has to be accepted: an explicit socket.request.max.bytes, or
+	// else the largest batch with its headers.
 	if _, set := l.values[budgetKey]; !set {
 		request := max(l.explicitInt(requestKey), min(l.int("message.max.bytes")+envelopeBytes, l.int(requestKey)))
 		budget := max(limitBytes/4, minRequestMemoryBytes, 2*request)
@@ -59,6 +66,8 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 // maxDecompressedBytes returns the size to which a produced batch may decompress. It admits
 // whatever could be sent uncompressed, and the sizes that the operator has set.
 func (l *loader) maxDecompressedBytes(limitBytes int64) int {
+	// allowed applies regardless of the memory limit. wanted is what the batch and record size settings ask
+	// for; beyond allowed, it is granted only up to a quarter of the memory limit.
 	allowed := max(minDecompressedBytes, l.int(requestKey))
 	wanted := l.int("message.max.bytes")
 	const recordKey = "max.decompressed.message.bytes"

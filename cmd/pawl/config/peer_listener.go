@@ -15,8 +15,12 @@ import (
 // pawl's nodes exchange both quorum and replication traffic on one peer listener. This file derives it
 // from a configuration written for Kafka, usually from the controller listener.
 
-// readPeerListener derives the peer listener from Kafka's listeners, unless it is set.
+// readPeerListener derives s.PeerListen and s.PeerAdvertise from Kafka's listeners, unless they are set. It
+// also supplies defaults for the client listener that depend on the node's place in the cluster. The role,
+// voters and client listeners in s must have been read.
 func (l *loader) readPeerListener(s *Serve) {
+	// These are the addresses of the controller listener. dedicated means a controller that has no other
+	// listener.
 	bound, advertised := l.controllerAddress("listeners"), l.controllerAddress("advertised.listeners")
 	dedicated := s.Role == metadata.ControllerRole && s.Listen == "" && bound != ""
 	if dedicated {
@@ -26,7 +30,8 @@ func (l *loader) readPeerListener(s *Serve) {
 	own := slices.IndexFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
 	alone := len(l.otherBootstrapServers(s)) == 0 && !s.hasOtherVoters()
 	switch {
-	case s.PeerListen != "":
+	case s.PeerListen != "": // set explicitly
+	// Without a controller listener, only a broker that joins other nodes needs a port chosen for it.
 	case bound == "":
 		if s.Role == metadata.BrokerRole && own < 0 && !alone {
 			l.useFreePeerPort(s)
@@ -35,13 +40,17 @@ func (l *loader) readPeerListener(s *Serve) {
 		s.PeerListen = bound
 	// The ports differ: leave PeerListen empty, so that the node listens at its address in the voter list.
 	case own >= 0 && portOf(bound) != strconv.Itoa(int(s.Controllers[own].Port)):
+	// Otherwise a node with peers opens its controller listener; a sole voter does only if that is safe.
 	case !alone || l.soleVoterListens(s):
 		s.PeerListen = bound
 	}
+	// A node that is not in the voter list has no address there, so it advertises its controller listener.
 	if own < 0 && bound != "" && s.PeerListen == bound && s.PeerAdvertise == "" {
 		s.PeerAdvertise = l.routable(s, cmp.Or(advertised, bound))
 	}
-	// As in Kafka, a cluster advertises a listener without a host under the machine's name.
+	// As in Kafka, a node of a cluster advertises a client listener without a host under the machine's name.
+	// This applies to a sole PLAINTEXT listener (s.Listeners is nil) with a fixed port and no advertised
+	// address, unless it was given with --listen.
 	if !alone && s.Listeners == nil && s.Advertise == "" && strings.HasPrefix(s.Listen, ":") && portOf(s.Listen) != "0" && l.values["listeners"].from != "--listen" {
 		s.Advertise = hostname() + s.Listen
 	}
@@ -64,6 +73,7 @@ func (l *loader) controllerAddress(key string) string {
 func (l *loader) checkControllerListeners() error {
 	const key = "controller.listener.names"
 	names := splitList(strings.ToUpper(l.text(key)))
+	// bound are the controller listener names that appear in listeners. The first supplies the address.
 	bound := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return !slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return strings.EqualFold(e.name, name) })
 	})
@@ -90,6 +100,7 @@ func (l *loader) soleVoterListens(s *Serve) bool {
 func (l *loader) useFreePeerPort(s *Serve) {
 	clients := s.clientListeners()
 	name := cmp.Or(l.text("inter.broker.listener.name"), l.values["security.inter.broker.protocol"].value, "PLAINTEXT")
+	// If no listener has that name, use the first.
 	inter := clients[max(slices.IndexFunc(clients, func(c Listener) bool { return strings.EqualFold(c.Name, name) }), 0)]
 	host := hostname()
 	if addr := cmp.Or(inter.Advertise, inter.Listen); !isWildcard(addr) {

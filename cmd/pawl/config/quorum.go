@@ -18,6 +18,7 @@ const (
 
 // readQuorum reads the node's role, and how it finds and is found by the other nodes.
 func (l *loader) readQuorum(s *Serve) error {
+	// The order matters: each step reads what the earlier ones have stored in s.
 	if err := l.readRole(s); err != nil {
 		return err
 	}
@@ -28,7 +29,7 @@ func (l *loader) readQuorum(s *Serve) error {
 	return cmp.Or(s.checkCluster(), l.checkAdvertised(s))
 }
 
-// readRole reads process.roles.
+// readRole reads process.roles. s.Role stays empty, which means both roles, unless exactly one is named.
 func (l *loader) readRole(s *Serve) error {
 	const key = metadata.RoleConfig
 	roles := slices.Compact(slices.Sorted(slices.Values(splitList(l.text(key)))))
@@ -46,6 +47,8 @@ func (l *loader) readRole(s *Serve) error {
 // dropUnusableRole lets a node whose role contradicts its quorum settings run with both
 // roles, as it does in releases that ignore process.roles.
 func (l *loader) dropUnusableRole(s *Serve) {
+	// A node votes if it is in the voter list, or if it has no quorum settings and so is a single-node
+	// cluster.
 	voter := len(s.Controllers)+len(s.BootstrapServers) == 0 || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
 	switch {
 	case s.Role == metadata.BrokerRole && voter:
@@ -66,8 +69,10 @@ func (l *loader) otherBootstrapServers(s *Serve) []string {
 	return slices.DeleteFunc(splitList(l.text(bootstrapKey)), func(server string) bool { return l.isOwnAddress(s, server) })
 }
 
-// readBootstrapServers reads Kafka's quorum discovery setting (KIP-853). Voters on other
-// nodes take precedence, and a list of only this node describes a single voter.
+// readBootstrapServers reads Kafka's quorum discovery setting (KIP-853). It does nothing if
+// controller.quorum.voters names other nodes, which takes precedence, or if the list has only this node,
+// which describes a single voter. If the node cannot join through the list, that is recorded in
+// l.misleading, which stops a new node from forming a cluster of its own.
 func (l *loader) readBootstrapServers(s *Serve) {
 	others := l.otherBootstrapServers(s)
 	if len(others) == 0 || s.hasOtherVoters() {
@@ -97,6 +102,8 @@ func (l *loader) checkZooKeeper(s *Serve) {
 		return
 	}
 	problem := connect.from + ": pawl does not use zookeeper.connect, so this node is a cluster of its own; set controller.quorum.voters for several nodes, or remove zookeeper.connect"
+	// A single broker has id 0 or 1, no replication and one ZooKeeper server. It gets a warning. Any other
+	// configuration stops a new node.
 	if s.NodeID <= 1 && l.int("offsets.topic.replication.factor") == 1 && l.int("default.replication.factor") == 1 && !strings.Contains(connect.value, ",") {
 		l.warnings = append(l.warnings, problem)
 	} else {
@@ -120,6 +127,7 @@ func (l *loader) isOwnAddress(s *Serve, addr string) bool {
 	if err != nil {
 		return false
 	}
+	// own collects every address that the configuration gives this node, including overridden listeners.
 	own := []string{s.PeerListen, s.PeerAdvertise}
 	for _, c := range s.Controllers {
 		if c.ID == s.NodeID {
@@ -131,6 +139,8 @@ func (l *loader) isOwnAddress(s *Serve, addr string) bool {
 			own = append(own, e.addr)
 		}
 	}
+	// addr matches a listener with the same port and host. A listener on all interfaces matches any known
+	// name of this machine.
 	thisMachine := sameHost(host, "localhost") || sameHost(host, hostname()) || sameHost(host, hostOf(s.Advertise))
 	return slices.ContainsFunc(own, func(listener string) bool {
 		return listener != "" && portOf(listener) == port && (sameHost(hostOf(listener), host) || isWildcard(listener) && thisMachine)

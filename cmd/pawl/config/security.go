@@ -43,8 +43,9 @@ func (l *loader) checkSecurity() error {
 			return fmt.Errorf("%s: %w: %s: %s; remove the setting to accept that", l.values[key].from, ErrUnsupported, key, missing)
 		}
 	}
-	// An override such as --listen host:port must not silently turn a secure
-	// listener into a plaintext one.
+	// An override such as --listen host:port must not silently turn a secure listener into a plaintext one.
+	// So each listener list that has a secure listener and was overridden is compared with the effective
+	// list.
 	for _, s := range l.listenerSettings {
 		for _, e := range endpoints(s.value) {
 			if protocol, effective := l.protocol(e.name), l.values[s.key]; isSecure(protocol) && s != effective && l.downgrades(s, effective) {
@@ -56,8 +57,8 @@ func (l *loader) checkSecurity() error {
 	return nil
 }
 
-// downgrades reports whether a listener list has a plaintext listener that an overridden
-// one lacks, or no secure one.
+// downgrades reports whether replacing the overridden listener list by the effective one loses security: the
+// effective list has no secure listener, or has a plaintext listener with a new name.
 func (l *loader) downgrades(overridden, effective setting) bool {
 	was, is := endpoints(overridden.value), endpoints(effective.value)
 	secure := func(e endpoint) bool { return isSecure(l.protocol(e.name)) }
@@ -83,7 +84,8 @@ func jaasFileOption(options string) (path string) {
 	return path
 }
 
-// readSecurity collects the TLS and SASL settings, and checks them and their files.
+// readSecurity collects the TLS and SASL settings in s.Security. To validate them and the files that they
+// name, it builds the node's security configuration once and discards it.
 func (l *loader) readSecurity(s *Serve) error {
 	o := security.Options{
 		Properties: security.Properties{}, Log: slog.New(slog.DiscardHandler),
@@ -96,6 +98,7 @@ func (l *loader) readSecurity(s *Serve) error {
 	if err := l.checkControllerListeners(); err != nil {
 		return err
 	}
+	// s.Security shares the map, and stays nil if no such key is set.
 	for key := range l.values {
 		if security.Reads(key) {
 			o.Properties[key], s.Security = l.text(key), o.Properties
@@ -105,6 +108,7 @@ func (l *loader) readSecurity(s *Serve) error {
 	for _, listener := range s.Listeners {
 		o.Listeners = append(o.Listeners, listener.Name)
 	}
+	// s.Listeners is nil if the only client listener is named PLAINTEXT.
 	if len(o.Listeners) == 0 && len(clients) > 0 {
 		o.Listeners = []string{string(security.Plaintext)}
 	}
@@ -118,8 +122,9 @@ func (l *loader) readSecurity(s *Serve) error {
 	}
 	l.warnings = append(l.warnings, warnings...)
 	l.warnOfUnprefixedJAAS()
+	// The node has a secure peer listener and no configured client listener. It must not fall back to a
+	// plaintext one, so s.Listen is cleared, which only a dedicated controller can accept.
 	if len(o.Listeners) == 0 && isSecure(node.Peer.Listener.Protocol) {
-		// A secured node must not fall back to a plaintext listener.
 		if s.Listen = ""; s.Role != metadata.ControllerRole {
 			return fmt.Errorf("%w: listeners has no client listener", ErrValue)
 		}
@@ -127,7 +132,8 @@ func (l *loader) readSecurity(s *Serve) error {
 	return nil
 }
 
-// securityError says where the key of an error of package security was set, or could be.
+// securityError wraps an error of package security. If the error concerns a key, it adds the source that set
+// the key or, for a key that is not set, how Bitnami's image would supply it.
 func (l *loader) securityError(err error) error {
 	e, ok := errors.AsType[*security.KeyError](err)
 	switch {

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 )
 
+// chaosPhase is the step of the fault cycle. The phases follow each other in this order, and then repeat.
 type chaosPhase int
 
 const (
@@ -23,25 +24,29 @@ type chaos struct {
 
 	phase chaosPhase
 	fault fault            // the next, current or last one
-	timer <-chan time.Time // the loop sets it to nil when it fires
+	timer <-chan time.Time // ends the delay or the fault; cluster.run sets it to nil when it fires
 }
 
-// advance moves to the next phase if the current one is over. launch starts a node.
+// advance moves to the next phase if the current one is over. cluster.run calls it after every event. launch
+// starts the node with the given index.
 func (ch *chaos) advance(c *cluster, launch func(node int)) {
 	if ch.schedule == nil {
 		return
 	}
+	// target is nil if the fault's node is not running.
 	target := c.running[ch.fault.node]
 	switch {
-	case c.stopping:
+	case c.stopping: // a paused or partitioned node must be able to shut down
 		ch.release(target)
-	case ch.timer != nil:
+	case ch.timer != nil: // the delay or the fault is not over yet
 	case ch.phase == awaitingFault && target != nil:
 		c.log.say("chaos: %v", ch.fault)
 		ch.inject(target)
 		ch.phase, ch.timer = faultActive, time.After(ch.fault.duration)
 	case ch.phase == awaitingFault: // the node has exited for another reason
 		ch.phase = awaitingNodes
+	// The fault's duration has passed. A node that was killed or stopped is restarted only after its process
+	// has exited. release returns the phase to awaitingNodes.
 	case ch.phase == faultActive && (target == nil || !ch.fault.endsProcess()):
 		c.log.say("chaos: restore node %d", ch.fault.node+1)
 		if ch.release(target); ch.fault.endsProcess() {
@@ -63,11 +68,12 @@ func (ch *chaos) inject(target *process) {
 	case pauseFault:
 		target.cmd.Process.Signal(pauseSignal)
 	case partitionFault:
-		ch.network.Partition(ch.fault.node + 1)
+		ch.network.Partition(ch.fault.node + 1) // a node's id is its index plus 1
 	}
 }
 
-// release ends a pause or a partition. target is nil if the node is down.
+// release ends a pause or a partition, and returns to the phase awaitingNodes. target is nil if the node is
+// down.
 func (ch *chaos) release(target *process) {
 	if ch.fault.kind == pauseFault && target != nil {
 		target.cmd.Process.Signal(resumeSignal)

@@ -45,7 +45,7 @@ func (f *chaosFlags) attach(c *cluster, network *peerproxy.Network) error {
 		f.seed = uint64(rand.Uint32())
 	}
 	kinds := []faultKind{killFault, stopFault}
-	if pauseSignal != nil {
+	if pauseSignal != nil { // nil on platforms without SIGSTOP
 		kinds = append(kinds, pauseFault)
 	}
 	if len(c.nodes) > 1 && c.security == nil { // the proxies cannot read a handshake inside TLS
@@ -59,6 +59,8 @@ func (f *chaosFlags) attach(c *cluster, network *peerproxy.Network) error {
 	return nil
 }
 
+// proxyPeers starts a proxy on each node's advertised peer address, and records in nodes the address at
+// which the node itself must listen instead.
 func proxyPeers(nodes []node, network *peerproxy.Network) error {
 	for i := range nodes {
 		n := &nodes[i]

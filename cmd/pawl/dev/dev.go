@@ -82,9 +82,9 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 
 // cluster manages the processes of one `pawl dev`.
 type cluster struct {
-	program  string
+	program  string // path of the pawl executable
 	nodes    []node
-	set      []string
+	set      []string // --set, passed to every node
 	log      *prefixedLog
 	out      io.Writer
 	json     bool
@@ -93,7 +93,7 @@ type cluster struct {
 	running  map[int]*process // by index in nodes
 	told     bool             // the addresses have been printed
 	stopping bool
-	failed   error
+	failed   error // what run returns
 	chaos    chaos
 }
 
@@ -120,8 +120,11 @@ func (c *cluster) run(ctx context.Context) error {
 	for i := 0; i < len(c.nodes) && !c.stopping; i++ {
 		launch(i)
 	}
+	// asked signals the request to stop, and is set to nil so that it is handled once. grace is reset at
+	// that point; an earlier expiry has no effect unless the cluster is already stopping.
 	asked, grace := ctx.Done(), time.NewTimer(graceTime)
 	defer grace.Stop()
+	// Keep going even with no node running if --chaos is about to restart one.
 	for len(c.running) > 0 || c.chaos.willRestart() {
 		select {
 		case i := <-ready:
@@ -139,6 +142,7 @@ func (c *cluster) run(ctx context.Context) error {
 		case <-c.chaos.timer:
 			c.chaos.timer = nil
 		}
+		// Inject or end a fault if one is due. Without --chaos this does nothing.
 		c.chaos.advance(c, launch)
 	}
 	return c.failed
@@ -162,7 +166,8 @@ func (c *cluster) killLate() {
 	}
 }
 
-// died handles the exit of a node.
+// died handles the exit of a node. An exit that --chaos caused is expected. Otherwise it fails the command
+// if it is an unclean exit during shutdown, or if the last node exits before shutdown.
 func (c *cluster) died(d processExit) {
 	delete(c.running, d.node)
 	if c.chaos.caused(d, c.stopping) {

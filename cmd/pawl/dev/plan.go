@@ -66,6 +66,7 @@ func plan(n int, listen, dataDir string) ([]node, error) {
 // number tolerates no more failures.
 func voters(nodes []node) []node {
 	n := min(len(nodes), maxVoters)
+	// Round n down to an odd number.
 	return nodes[:n-(n+1)%2]
 }
 
@@ -95,7 +96,8 @@ func arguments(nodes []node, i int, set []string) []string {
 	return args
 }
 
-// defaults returns the replication settings for a cluster of the given size.
+// defaults returns the replication settings for a cluster of the given size: up to three replicas, of which
+// half, rounded up, must be in sync.
 func defaults(nodes int) []string {
 	replicas := min(nodes, 3)
 	return []string{

@@ -20,6 +20,9 @@ import (
 
 const loginTimeout, loginBackoff = 10 * time.Second, 200 * time.Millisecond
 
+// serverProperties is the configuration of every node. Its arguments are the key store, the CA file, and the
+// passwords of admin and kcat. The client listener keeps the name PLAINTEXT, which --listen gives it, but
+// uses SASL_SSL.
 const serverProperties = `# Written by pawl dev --secure at every start.
 listener.security.protocol.map=PLAINTEXT:SASL_SSL,CONTROLLER:SSL
 controller.listener.names=CONTROLLER

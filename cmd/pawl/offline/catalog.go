@@ -23,9 +23,11 @@ type catalog struct {
 }
 
 func readCatalog(fsys vfs.FS) catalog {
+	// survivor.Read replays the metadata log of a stopped node. An unreadable identity is left empty.
 	d, err := survivor.Read(fsys)
 	identity, _, _ := host.CheckIdentity(fsys)
-	// Only the directory with the metadata log records a quorum id.
+	// Only the directory with the metadata log records a quorum id. Without that log, nothing shows that the
+	// node was alone, so it is assumed to be in a cluster.
 	inCluster := identity.QuorumID != "" || errors.Is(err, quorum.ErrNoLog)
 	if err != nil {
 		return catalog{err: err, inCluster: inCluster}
@@ -52,7 +54,9 @@ func (c catalog) partitionName(id storage.LogID) string {
 	return fmt.Sprintf("%s-%d", c.topicName(id), id.Partition)
 }
 
-// foreign reports whether the cluster never had a log's topic.
+// foreign reports whether a log seems to come from another cluster: its topic neither exists nor is among
+// the recently deleted ones. It is false if the image has no brokers, as when the metadata log is
+// unreadable.
 func (c catalog) foreign(id storage.LogID) bool {
 	_, exists := c.image.TopicByID(id.Topic)
 	return c.image.BrokerCount() > 0 && !exists && !c.image.Deleted(id.Topic)

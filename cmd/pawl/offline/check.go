@@ -58,8 +58,9 @@ file is named with its directory.`,
 	return cmd
 }
 
-// checkAll checks each directory and prints its result. Among several directories, one that cannot
-// be read is a finding, so that the others are still checked.
+// checkAll checks each directory and prints its result. It returns all findings, and the directories that
+// have any. Among several directories, one that cannot be read is a finding, so that the others are still
+// checked. A directory that a running broker has locked is always an error.
 func checkAll(paths []string, w io.Writer) (all []storage.Finding, corrupt []string, err error) {
 	for _, dir := range paths {
 		found, err := checkDirectory(dir)
@@ -97,6 +98,7 @@ func checkDirectory(dir string) ([]storage.Finding, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
+	// damage describes a corrupt or missing meta.properties whose checksummed copy is intact.
 	if _, damage, err := host.CheckIdentity(files); err != nil {
 		found = append(found, storage.Finding{File: metaName, What: err.Error()})
 	} else if damage != "" {

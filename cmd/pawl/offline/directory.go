@@ -51,6 +51,7 @@ func lockForReading(dir, advice string) (io.Closer, error) {
 		return nil, err
 	}
 	lock, err := lockWritable(dir)
+	// Any failure other than the directory being in use may mean that it is read-only.
 	if err != nil && !errors.Is(err, vfs.ErrLocked) {
 		lock, err = vfs.LockReadOnly(dir)
 	}

@@ -46,7 +46,7 @@ type exporter struct {
 	out        *json.Encoder
 	warnings   io.Writer
 	catalog    catalog
-	incomplete bool
+	incomplete bool // corrupt or missing data was skipped
 }
 
 func dumpRecords(a *cli.App, path string, flags recordFlags) error {
@@ -75,6 +75,7 @@ func dumpRecords(a *cli.App, path string, flags recordFlags) error {
 	return err
 }
 
+// exportDirectories exports the selected logs in the data directories of one node.
 func (e *exporter) exportDirectories(paths []string) error {
 	dirs, unlock, err := openAll(paths, openForExport)
 	if err != nil {
@@ -116,7 +117,7 @@ type foundLog struct {
 // findLogs returns the selected logs. An interrupted move leaves a log in two directories; the copy that
 // the metadata assigns is used, or else the one that ends later.
 func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
-	positions := map[storage.LogID]int{}
+	positions := map[storage.LogID]int{} // index in logs
 	for i, d := range dirs {
 		plan, err := e.plan(d.files, e.selected)
 		if err != nil && len(dirs) > 1 {
@@ -127,6 +128,7 @@ func (e *exporter) findLogs(dirs []directory) (logs []foundLog, err error) {
 		}
 		identity, _, _ := host.CheckIdentity(d.files) // records are exported without it too
 		for j := range plan.Logs {
+			// openAll has put the directory with the metadata log first.
 			l := foundLog{&plan.Logs[j], plan, e.catalog.err == nil && e.catalog.assigned(plan.Logs[j].ID, identity, i == 0)}
 			if at, ok := positions[l.ID]; !ok {
 				positions[l.ID], logs = len(logs), append(logs, l)
@@ -150,6 +152,8 @@ func (e *exporter) selected(id storage.LogID) bool {
 	return e.topic == name || e.topic == hex.EncodeToString(id.Topic[:])
 }
 
+// plan locates the intact batches of the selected logs in one directory. It warns if the directory's
+// checkpoint or journal is corrupt.
 func (e *exporter) plan(fsys vfs.FS, selected func(storage.LogID) bool) (*storage.Salvage, error) {
 	plan, err := storage.PlanSalvage(fsys, storage.DefaultConfig(), selected)
 	switch {
@@ -170,21 +174,26 @@ func (e *exporter) exportSegment(path string) error {
 	if err != nil {
 		return err
 	}
+	// single presents the file as a data directory with one log, which has only this segment.
 	single, err := newSingleSegmentFS(abs)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	// A file in a directory named logs is probably still in its data directory.
 	if logs := filepath.Dir(abs); filepath.Base(logs) == "logs" {
 		if found, err := e.exportSegmentOf(filepath.Dir(logs), single); found || err != nil {
 			return err
 		}
 	}
+	// Fall back to reading the file alone.
 	plan, err := storage.PlanSalvage(single, storage.DefaultConfig(), nil)
 	if err != nil {
 		return err
 	}
 	l := &plan.Logs[0]
 	exported, err := e.exportLog(plan, l, "")
+	// Report the lost offsets. Corruption at the end of the file leaves no gap between intact batches, so it
+	// shows only as bytes that were not read.
 	if e.reportLost(l, l.Start, l.End); exported.bytes < single.size && len(l.Lost) == 0 {
 		e.incomplete = true
 		fmt.Fprintf(e.warnings, "%s: skipped %d corrupt bytes at its end, from offset %d on\n", path, single.size-exported.bytes, l.End)
@@ -216,25 +225,30 @@ func (e *exporter) exportSegmentOf(dir string, segment *singleSegmentFS) (found 
 
 // exportedBatches describes the batches that exportLog has read.
 type exportedBatches struct {
-	bytes int64
+	bytes int64         // their total size, including batches that were not printed
 	next  record.Offset // the first offset of a later segment, or the log end
 }
 
-// exportLog prints the records of a log, or of one of its segments.
+// exportLog prints the records of a log. If segment is not empty, it prints only those of that file, which
+// is named relative to the data directory. It leaves out control batches, records below the log start
+// offset, aborted transactions and, without --undecided, transactions whose outcome is unknown.
 func (e *exporter) exportLog(plan *storage.Salvage, l *storage.SalvagedLog, segment string) (exportedBatches, error) {
 	exported, name := exportedBatches{next: l.End}, e.catalog.partitionName(l.ID)
+	// A first pass over the whole log finds the aborted and undecided transactions.
 	txns, err := readOutcomes(plan, l)
 	if err != nil {
 		return exported, err
 	}
 	var aborted, undecided int64
 	err = plan.Batches(l, func(file string, b record.Batch) error {
+		// Skip other segments. The first batch after the wanted segment marks the end of its offsets.
 		if segment != "" && file != segment {
 			if exported.bytes > 0 {
 				exported.next = min(exported.next, b.BaseOffset())
 			}
 			return nil
 		}
+		// Count the batch and reset next to the log end, then decide whether to print the batch.
 		switch exported.bytes, exported.next = exported.bytes+int64(len(b)), l.End; {
 		case b.Control() || b.NextOffset() <= l.Start:
 		case inRanges(txns.aborted, b):

@@ -54,6 +54,7 @@ For a node with several directories, separate them by commas; topic names come f
 			if records {
 				return dumpRecords(a, path, flags)
 			}
+			// The flags differ from their defaults.
 			if flags != (recordFlags{partition: -1}) {
 				return cli.Usage("--topic, --partition and --undecided need --records")
 			}
@@ -64,6 +65,7 @@ For a node with several directories, separate them by commas; topic names come f
 			if err != nil {
 				return err
 			}
+			// This file has the checksummed framing of a checkpoint, around plain text.
 			if name == identityName {
 				text, err := checkpoint.Read(vfs.OS(root), name)
 				if err == nil {

@@ -29,7 +29,7 @@ type metadataLog struct {
 	LastEntry quorum.Index    `json:"lastEntry"`
 	Committed quorum.Index    `json:"committedEntry"`
 	Topics    int             `json:"topics"`
-	// Backup receives the files of the log.
+	// Backup is the directory in which the files of the replaced log are kept.
 	Backup string `json:"backup"`
 	// Unknown describes the running nodes that could not be asked about the quorum.
 	Unknown []string `json:"unknownNodes"`
@@ -71,6 +71,8 @@ type offlinePartition struct {
 	CompleteOn []metadata.NodeID `json:"completeOn"`
 }
 
+// newQuorumPlan classifies every partition by whether the stopped node, whose data directory is dir, has all
+// of its committed records.
 func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) *quorumPlan {
 	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}}
 	for t := range node.Image.Topics() {
@@ -79,6 +81,7 @@ func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) 
 				plan.Complete++
 				continue
 			}
+			// The in-sync replicas and the eligible leader replicas (KIP-966) have all committed records.
 			completeOn := append([]metadata.NodeID{}, slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR)))...)
 			plan.Offline = append(plan.Offline, offlinePartition{t.Name, p.Index, slices.Contains(p.Replicas, node.Node()), completeOn})
 		}
@@ -127,6 +130,9 @@ func (p *quorumPlan) apply() (string, error) {
 // rejoinPlan discards the metadata log of a node whose quorum was recovered without it.
 type rejoinPlan struct{ metadataLog }
 
+// newRejoinPlan returns the plan of --rejoin. That requires a running node of a quorum that was recovered
+// later than this node's (a successor). Without one, the error says whether the node's own quorum still has
+// a controller.
 func newRejoinPlan(dir string, node *survivor.Directory, running *runningNodes) (recoveryPlan, error) {
 	if running.successor() == nil {
 		if err := running.checkNoController(); err != nil {

@@ -19,7 +19,7 @@ import (
 
 // runningNodes is what the other nodes say about the quorum of a stopped node.
 type runningNodes struct {
-	node      *survivor.Directory
+	node      *survivor.Directory // the stopped node
 	clusterID string
 	reports   []cli.NodeReport // of the nodes that responded
 	// unknown describes the addresses that accept connections but gave no report.
@@ -36,6 +36,9 @@ func registeredAddresses(node *survivor.Directory) (addresses []string) {
 	return addresses
 }
 
+// surveyNodes asks each address for its health report. An address that cannot be connected to is taken to be
+// a node that is down. One that fails in any other way may belong to a working quorum, so it is listed as
+// unknown.
 func surveyNodes(ctx context.Context, a *cli.App, addresses []string, node *survivor.Directory, clusterID string) *runningNodes {
 	running := &runningNodes{node: node, clusterID: clusterID, unknown: []string{}}
 	for _, r := range a.Survey(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))) {
@@ -78,8 +81,10 @@ func (n *runningNodes) checkNoController() error {
 	return nil
 }
 
-// checkQuorumLost returns an error if the running nodes show that a recovery is a mistake.
-// confirmed says that the operator has named the directory's cluster.
+// checkQuorumLost returns an error if the running nodes show that a recovery is a mistake: the quorum has a
+// controller or was already recovered, a node's state is unknown, a node belongs to another cluster, or a
+// majority of the voters still has its data. confirmed says that the operator has named the directory's
+// cluster with --cluster-id, which permits nodes of other clusters.
 func (n *runningNodes) checkQuorumLost(confirmed bool) error {
 	if err := n.checkNoController(); err != nil {
 		return err
@@ -92,6 +97,8 @@ func (n *runningNodes) checkQuorumLost(confirmed bool) error {
 			"pass their credentials with --command-config, or stop them first", strings.Join(n.unknown, "; "))
 	}
 	log := n.node.Log
+	// intact collects the voters that still have their metadata log, starting with the stopped node if it is
+	// one.
 	var intact []quorum.NodeID
 	if log.Votes() {
 		intact = append(intact, log.Node)
@@ -101,6 +108,8 @@ func (n *runningNodes) checkQuorumLost(confirmed bool) error {
 			return fmt.Errorf("the directory belongs to cluster %s, but the node at %s to cluster %s; if it is the right directory, add --cluster-id %[1]s",
 				n.clusterID, r.Address, r.ClusterID)
 		}
+		// A running node counts, once, if it is in the same quorum and both it and the stopped node's log
+		// say that it is a voter.
 		if id := quorum.NodeID(r.Status.Node); n.inSameQuorum(r) && votes(r) && slices.Contains(log.Voters, id) && !slices.Contains(intact, id) {
 			intact = append(intact, id)
 		}

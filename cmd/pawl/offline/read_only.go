@@ -38,6 +38,8 @@ type singleSegmentFS struct {
 	size int64
 }
 
+// segmentName matches the file name of a segment, TOPICID-PARTITION.BASEOFFSET.GENERATION.log, and captures
+// the last two numbers.
 var segmentName = regexp.MustCompile(`^[0-9a-f]{32}-(?:0|[1-9]\d{0,8})\.(0\d{19})\.(0|[1-9]\d{0,9})\.log$`)
 
 // newSingleSegmentFS wraps the segment file at path. If the file was renamed, its base offset is taken
@@ -69,6 +71,7 @@ func newSingleSegmentFS(path string) (*singleSegmentFS, error) {
 		return nil, errNoSegment
 	}
 	s.base = header.BaseOffset()
+	// Make up a valid name, with zeros for the topic id, the partition and the generation.
 	s.name = fmt.Sprintf("%032d-0.%020d.0.log", 0, s.base)
 	return s, nil
 }

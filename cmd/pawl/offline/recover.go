@@ -73,6 +73,8 @@ func recoveryCommand(a *cli.App, cmd *cobra.Command, newPlan planner) *cobra.Com
 			return err
 		}
 		ask := !dryRun && !yes
+		// With --json, standard output must be only JSON, so a plan that needs confirmation goes to standard
+		// error.
 		if !asJSON {
 			plan.describe(a.Out)
 		} else if ask {
@@ -113,6 +115,7 @@ func confirm(ctx context.Context, a *cli.App) bool {
 	case line = <-input:
 	case <-ctx.Done():
 	}
+	// End the prompt's line if the operator did not.
 	if !strings.HasSuffix(line, "\n") {
 		fmt.Fprintln(a.Err)
 	}

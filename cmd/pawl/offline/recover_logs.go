@@ -43,7 +43,9 @@ ids, and every partition is assumed to have other replicas.`,
 	return recoveryCommand(a, cmd, func(dirs []directory) (recoveryPlan, error) { return planNodeLogs(dirs, lastCopy) })
 }
 
-// logsPlan is the plan of `pawl recover logs`.
+// logsPlan is the plan of `pawl recover logs` for one directory. It describes a storage.Salvage, which
+// rebuilds the directory from its intact batches, and decides for each damaged log whether to accept its
+// loss of records or to leave it to replication.
 type logsPlan struct {
 	// Cause is the corruption of the checkpoint or journal, or empty.
 	Cause string `json:"cause,omitempty"`
@@ -53,7 +55,7 @@ type logsPlan struct {
 	// WithoutFiles lists the partitions that were either never written or are lost entirely.
 	WithoutFiles     []string `json:"without_files,omitempty"`
 	IntactPartitions int      `json:"intact_partitions"`
-	ReplacedFiles    string   `json:"replaced_files"`
+	ReplacedFiles    string   `json:"replaced_files"` // the directory that keeps the replaced files
 
 	salvage *storage.Salvage
 }
@@ -67,10 +69,10 @@ type partitionLoss struct {
 	Lost      []offsetRange `json:"lost"`
 	// EndUnknown says that records from End on may be lost too.
 	EndUnknown   bool `json:"end_unknown"`
-	StartUnknown bool `json:"start_unknown"`
+	StartUnknown bool `json:"start_unknown"` // deleted records may be back
 	// Transactions are those whose markers may be lost.
 	Transactions []transactionRange `json:"transactions_in_doubt,omitempty"`
-	Replicated   bool               `json:"replicated"`
+	Replicated   bool               `json:"replicated"` // other nodes have, or may have, replicas
 	// Rebuilt is false for a replica that stays offline until it is copied from the leader.
 	Rebuilt bool `json:"rebuilt"`
 
@@ -83,8 +85,9 @@ type offsetRange struct {
 	Last  record.Offset `json:"last"`
 }
 
-// planLogs plans the recovery of one directory. first is true if c was read from that directory. lastCopy
-// is the flag --last-copy.
+// planLogs plans the recovery of one directory. c is the node's metadata, and first is true if it was read
+// from this directory. lastCopy is the flag --last-copy. If there is nothing to do, the error matches
+// errLogsHealthy, or errReplicated if all damage is left to replication.
 func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 	dir, fsys := d.path, d.files
 	identity, err := host.ReadIdentity(fsys)
@@ -110,11 +113,15 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 			return nil, err
 		}
 	}
+	// If whole logs may have vanished, list the candidates. Otherwise, if nothing is damaged so far, only a
+	// full check can tell whether there is anything to recover.
 	if salvage.LogsMayBeMissing {
 		p.listPartitionsWithoutFiles(c, identity, first)
 	} else if p.Cause == "" && len(p.Partitions) == 0 {
 		return p, p.findOtherDamage(fsys)
 	}
+	// The only damage is in partitions that will not be rebuilt, so there is no reason to apply the plan.
+	// p.Partitions is not empty here, because that case has returned above.
 	if p.Cause == "" && !salvage.LogsMayBeMissing && !slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt }) {
 		if errors.Is(c.err, quorum.ErrNoLog) {
 			return nil, fmt.Errorf("only the metadata log tells whether a damaged partition such as %s %w: list all of the node's directories in --data-dir, "+
@@ -127,6 +134,7 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 }
 
 // rejectForeignFiles returns an error if the logs, the metadata log and meta.properties are not one node's.
+// A log is foreign if the metadata knows its topic neither as existing nor as deleted.
 func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salvage) error {
 	const mixed = "the directory mixes files of different nodes or clusters"
 	unknownTopic := func(id storage.LogID) error {
@@ -135,6 +143,7 @@ func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salv
 	if c.err == nil && c.node != identity.Node {
 		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, c.node)
 	}
+	// Unused logs have files, although storage records them as deleted or never created.
 	for _, id := range salvage.UnusedLogs {
 		if c.foreign(id) {
 			return unknownTopic(id)
@@ -147,6 +156,7 @@ func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salv
 		if c.foreign(l.ID) && l.HasFiles {
 			return unknownTopic(l.ID)
 		}
+		// This foreign log has no files, so its offsets come from the checkpoint or the journal.
 		if c.foreign(l.ID) && l.End > l.Start && !ownCheckpoint {
 			return fmt.Errorf("the metadata has no topic for the log %s in the checkpoint or journal. %s. Otherwise %s: move away whichever of the two was copied here",
 				l.ID, olderMetadataAdvice(l.ID), mixed)
@@ -160,7 +170,9 @@ func olderMetadataAdvice(id storage.LogID) string {
 		"leave the files in place and export the topic with pawl dump --records DIRS --topic %x", id.Topic[:])
 }
 
+// addLog counts a log as intact, or adds it to p.Partitions with what it has lost.
 func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) error {
+	// A log whose loss the operator accepted in an earlier recovery also counts as intact.
 	if !l.Damaged && !l.EndUnknown && !l.StartUnknown || l.Accepted {
 		p.IntactPartitions++
 		return nil
@@ -168,17 +180,21 @@ func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) erro
 	if c.image.Deleted(l.ID.Topic) {
 		return nil // the node deletes this log when it starts
 	}
+	// If the metadata lacks the partition, assume other replicas unless the node is known to have been
+	// alone.
 	loss := partitionLoss{id: l.ID, Topic: c.topicName(l.ID), Partition: l.ID.Partition, Start: l.Start, End: l.End,
 		Lost: []offsetRange{}, EndUnknown: l.EndUnknown, StartUnknown: l.StartUnknown, Replicated: c.inCluster}
 	if state, ok := c.image.Partition(l.ID.Topic, l.ID.Partition); ok {
 		loss.Replicated = !slices.Equal(state.Replicas, []metadata.NodeID{c.node})
 	}
-	// Rebuilding fills lost offsets with empty gap batches. If another replica still has those records,
-	// the two would diverge, so such a log is left to be copied from the leader.
+	// Rebuilding fills lost offsets with gap batches, which cover a range of offsets and have no records. If
+	// another replica still has those records, the two would diverge, so such a log is left to be copied
+	// from the leader.
 	loss.Rebuilt = !loss.Replicated || lastCopy || len(l.Lost) == 0
 	for _, r := range l.Lost {
 		loss.Lost = append(loss.Lost, offsetRange{r.From, r.To - 1})
 	}
+	// The missing offsets may have held the markers of transactions that were open there.
 	if len(l.Lost) > 0 || l.EndUnknown {
 		o, err := readOutcomes(p.salvage, l)
 		if err != nil {
@@ -190,6 +206,8 @@ func (p *logsPlan) addLog(c catalog, l *storage.SalvagedLog, lastCopy bool) erro
 	return nil
 }
 
+// listPartitionsWithoutFiles fills p.WithoutFiles with the replicas that the metadata assigns to the
+// directory dir, but that have no log in it. first is as in planLogs.
 func (p *logsPlan) listPartitionsWithoutFiles(c catalog, dir host.Identity, first bool) {
 	found := map[storage.LogID]bool{}
 	for _, l := range p.salvage.Logs {
@@ -202,7 +220,8 @@ func (p *logsPlan) listPartitionsWithoutFiles(c catalog, dir host.Identity, firs
 	}
 }
 
-// findOtherDamage looks for corruption that has cost no record, such as that of an index.
+// findOtherDamage looks for corruption that has cost no record, such as that of an index, and stores the
+// first in p.Cause. It returns errLogsHealthy if it finds nothing that this command can repair.
 func (p *logsPlan) findOtherDamage(fsys vfs.FS) error {
 	found, err := storage.Check(fsys)
 	if err != nil {
@@ -267,6 +286,8 @@ func (p *logsPlan) apply() (string, error) {
 	for _, l := range p.Partitions {
 		rebuilt[l.id] = l.Rebuilt
 	}
+	// Accept lets a log be served without its lost records. Only the logs that the plan lists as not rebuilt
+	// are denied that.
 	return stepsAfter(p.Partitions), p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: func(l *storage.SalvagedLog) bool {
 		accepted, listed := rebuilt[l.ID]
 		return accepted || !listed

@@ -19,7 +19,8 @@ type directoryPlan struct {
 	Unchanged string `json:"unchanged,omitempty"`
 }
 
-// planNodeLogs plans the recovery of each directory. It fails if none needs one.
+// planNodeLogs plans the recovery of each directory. It fails if none needs one. dirs[0] must be the
+// directory with the metadata log, if any. The result for a single directory is its logsPlan.
 func planNodeLogs(dirs []directory, lastCopy bool) (recoveryPlan, error) {
 	c := readCatalog(dirs[0].files)
 	var node nodeLogsPlan
@@ -31,6 +32,7 @@ func planNodeLogs(dirs []directory, lastCopy bool) (recoveryPlan, error) {
 			return plan, nil
 		case err == nil:
 			node.Directories = append(node.Directories, directoryPlan{Directory: d.path, Plan: plan})
+		// These two errors only mean that the directory is intact, or that replication will repair it.
 		case errors.Is(err, errLogsHealthy) || errors.Is(err, errReplicated):
 			node.Directories = append(node.Directories, directoryPlan{Directory: d.path, Unchanged: err.Error()})
 			unchanged = append(unchanged, fmt.Errorf("%s: %w", d.path, err))

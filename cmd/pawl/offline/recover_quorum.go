@@ -39,6 +39,8 @@ with TLS or SASL needs --command-config for that.`,
 	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "join a quorum that was recovered on another node")
 	a.ClientFlags(cmd)
 	cmd.Flag("brokers").Usage = "more running nodes to ask, host:port,... (default PAWL_BROKERS)"
+	// plan inspects the directory with the metadata log, and asks the running nodes before it allows a
+	// recovery or a rejoin.
 	plan := func(dir string, fsys vfs.FS) (recoveryPlan, error) {
 		identity, node, err := readSurvivor(fsys)
 		if err != nil {
@@ -53,6 +55,7 @@ with TLS or SASL needs --command-config for that.`,
 			}
 		}
 		addresses := registeredAddresses(node)
+		// Add --brokers only if the operator has set it, not its default address.
 		if cmd.Flags().Changed("brokers") || a.Getenv("PAWL_BROKERS") != "" {
 			given, _ := cmd.Flags().GetStringSlice("brokers") // the flag exists
 			addresses = append(addresses, given...)
@@ -75,6 +78,8 @@ with TLS or SASL needs --command-config for that.`,
 	})
 }
 
+// readSurvivor reads the identity and the metadata log of a stopped node, and checks that they name the same
+// node. It adds advice to the errors for a missing or corrupt log.
 func readSurvivor(fsys vfs.FS) (host.Identity, *survivor.Directory, error) {
 	identity, err := host.ReadIdentity(fsys)
 	if err != nil {

@@ -28,6 +28,8 @@ type outcomes struct {
 // readOutcomes reads the transaction markers of a log.
 func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, error) {
 	o := &outcomes{aborted: map[record.ProducerID][]transactionRange{}, undecided: map[record.ProducerID][]transactionRange{}}
+	// open holds each producer's transaction that has no marker yet. next is the offset at which the next
+	// batch should start; a later start means that offsets are lost.
 	open, next := map[record.ProducerID]transactionRange{}, l.Start
 	// abandon marks all open transactions as undecided. lost means that offsets are missing here, which
 	// may have held their markers.
@@ -45,6 +47,7 @@ func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, err
 		}
 		next = b.NextOffset()
 		t, isOpen := open[b.ProducerID()]
+		// A marker ends the producer's open transaction. Only aborted ones need to be remembered.
 		if marker, ok := b.Marker(); ok {
 			if delete(open, b.ProducerID()); isOpen && !marker.Commit {
 				o.aborted[t.Producer] = append(o.aborted[t.Producer], t)
@@ -58,6 +61,7 @@ func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, err
 		}
 		return nil
 	})
+	// Transactions still open at the end are undecided. Their markers may be lost if the log's tail is.
 	abandon(next < l.End || l.EndUnknown)
 	return o, err
 }

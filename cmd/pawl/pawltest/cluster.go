@@ -61,10 +61,13 @@ func Start(t TB, opts ...Option) *Cluster {
 	})
 	c.must(o.validate())
 	c.must(c.addNodes(o, dir, &ports))
-	c.Restart()
+	c.Restart() // no node is running yet, so this is their first start
 	return c
 }
 
+// addNodes configures the nodes without starting them. Each has a client port and, if there are several
+// nodes, a peer port behind a proxy. The voter list names the proxies, so that Partition can block the
+// traffic between nodes.
 func (c *Cluster) addNodes(o options, dir string, ports *portReservations) error {
 	var voters []string
 	for id := 1; id <= o.nodes; id++ {
@@ -92,6 +95,7 @@ func (c *Cluster) addNodes(o options, dir string, ports *portReservations) error
 }
 
 func (c *Cluster) close() {
+	// Take the log first, so that it ends with the test and not with the shutdown.
 	log := c.log.String()
 	for _, n := range c.nodes {
 		n.Kill()
@@ -141,6 +145,8 @@ func (c *Cluster) Partition(side ...*Node) {
 		c.t.Fatalf("pawltest: a partition needs nodes on both sides; use Pause to make a node unreachable for clients")
 	}
 	c.network.Partition(ids...)
+	// inMajority[true] says that the given side has a majority, and inMajority[false] that the other side
+	// has. After an even split neither has.
 	inMajority := map[bool]bool{true: 2*len(ids) > len(c.nodes), false: 2*len(ids) < len(c.nodes)}
 	for _, n := range c.nodes {
 		n.inMinority = !inMajority[slices.Contains(ids, n.id)]
@@ -162,7 +168,8 @@ func (c *Cluster) must(err error) {
 	}
 }
 
-// await polls condition until it returns nil.
+// await polls condition until it returns nil. It fails the test after timeout, or as soon as a node has
+// stopped on its own.
 func (c *Cluster) await(condition func() error) {
 	c.t.Helper()
 	start := time.Now()
@@ -174,6 +181,7 @@ func (c *Cluster) await(condition func() error) {
 		if waited > timeout {
 			c.t.Fatalf("pawltest: after %v: %v", timeout, err)
 		}
+		// The pause grows with the wait, so that a short wait ends promptly and a long one uses little CPU.
 		time.Sleep(min(waited/10+200*time.Microsecond, 50*time.Millisecond))
 	}
 }

@@ -35,6 +35,7 @@ func (c *Cluster) CreateTopic(name string, partitions int32, configs ...string) 
 		case kerr.IsRetriable(err):
 			retried = true
 			return fmt.Errorf("create topic %s: %w", name, err)
+		// An earlier attempt that failed with a retriable error may still have created the topic.
 		case err == nil, retried && errors.Is(err, kerr.TopicAlreadyExists):
 			return nil
 		case result.ErrorMessage != nil:
@@ -57,6 +58,7 @@ func (c *Cluster) Leader(topic string, partition int32) (leader *Node) {
 			if err != nil {
 				return err
 			}
+			// All available nodes must name the same leader, and it must be available itself.
 			if !known.available() || leader != nil && known != leader {
 				return fmt.Errorf("%s/%d has not failed over: node %d reports leader %d", topic, partition, n.id, known.id)
 			}
@@ -115,6 +117,7 @@ func (n *Node) healthy() error {
 	return nil
 }
 
+// leaderOf returns the leader of a partition according to this node's metadata.
 func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
 	metadata, err := n.metadata()
 	if err != nil {
@@ -122,6 +125,7 @@ func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
 	}
 	for _, t := range metadata.Topics {
 		for _, p := range t.Partitions {
+			// Node ids start at 1, and -1 means no leader.
 			if *t.Topic == topic && p.Partition == partition && p.Leader > 0 {
 				return n.cluster.nodes[p.Leader-1], nil
 			}

@@ -31,6 +31,7 @@ func (n *Node) Addr() string { return n.addr }
 func (n *Node) Kill() {
 	if n.broker != nil {
 		n.Pause()
+		// Releasing a paused broker with kill set stops it as in a crash.
 		n.release(true)
 		n.stopped(n.broker.Wait())
 	}

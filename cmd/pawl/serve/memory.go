@@ -18,7 +18,7 @@ const (
 	// The ballast adds a fixed amount of room; a higher GOGC would multiply the memory of the
 	// requests in flight.
 	ballastBytes = 32 << 20
-	minGCPercent = 25
+	minGCPercent = 25 // the lowest GOGC that gcPercent returns
 	// busyBytes is the allocation per tuneInterval at which a broker counts as busy.
 	busyBytes = 4 << 20
 	// headroomBytes is how far the soft memory limit lies above the request memory.
@@ -61,6 +61,7 @@ func (b *ballast) update(allocated uint64) {
 	busy := allocated >= b.allocated+busyBytes
 	b.allocated, b.sinceBusy = allocated, b.sinceBusy+tuneInterval
 	switch {
+	// The ballast's own allocation is added to b.allocated, so that it does not count as activity next time.
 	case busy && b.memory == nil:
 		b.memory, b.allocated, b.sinceBusy = make([]byte, ballastBytes), allocated+ballastBytes, 0
 	case busy:
@@ -81,6 +82,8 @@ func gcPercent(scannableBytes, liveBytes uint64) int {
 func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 	tick := time.NewTicker(tuneInterval)
 	defer tick.Stop()
+	// pace enables the ballast and the adjustment of GOGC. It is off if the operator has set GOGC, or if the
+	// ballast would take more than an eighth of the cgroup's limit.
 	pace := os.Getenv("GOGC") == "" && (o.cgroupBytes == 0 || o.cgroupBytes >= 8*ballastBytes)
 	percent, heapBallast := 100, &ballast{allocated: runtimeBytes("/gc/heap/allocs:bytes")}
 	last, idle := b.Status(), time.Duration(0)
@@ -99,6 +102,7 @@ func tuneMemory(ctx context.Context, b *standalone.Broker, o options) {
 			}
 		}
 		now := b.Status()
+		// idle is the time since the broker last worked. Memory is returned once, when it reaches idleAfter.
 		if worked(last, now) {
 			idle = 0
 		} else if idle += tuneInterval; idle == idleAfter {

@@ -47,8 +47,10 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 func runBroker(ctx context.Context, o options, out io.Writer, log *slog.Logger) error {
 	begun := time.Now()
 	limitMemory(o)
+	// Lower max.connections if the open file limit cannot accommodate it.
 	o.broker.TCP.MaxConnections = limitClients(o.broker.TCP.MaxConnections, openFiles(), log)
 	for _, dir := range append([]string{o.broker.DataDir}, o.broker.MoreDirs...) {
+		// systemd sets SYSTEMD_EXEC_PID to the process that it starts for a service.
 		warnIfTemporary(dir, os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()), log)
 	}
 	if err := discover(ctx, &o, log); errors.Is(err, context.Canceled) {

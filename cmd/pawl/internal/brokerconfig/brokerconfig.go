@@ -28,6 +28,7 @@ func From(c config.Serve) (b standalone.Config, err error) {
 	}
 	b.Record = standalone.Record{Dir: c.RecordDir, MaxBytes: c.RecordMaxBytes}
 	b.Cluster.Listen, b.Cluster.BootstrapServers, b.Node.Role = c.PeerListen, c.BootstrapServers, c.Role
+	// Port 0 means the port that the peer listener is eventually bound to, so only the host is set.
 	if host, port, _ := net.SplitHostPort(c.PeerAdvertise); port == "0" {
 		b.Cluster.Host = host
 	} else if b.Cluster.Host, b.Cluster.Port, err = advertised("--peer-advertise", c.PeerAdvertise); err != nil {
@@ -39,6 +40,7 @@ func From(c config.Serve) (b standalone.Config, err error) {
 	b.Node.Rack, b.Node.Broker, b.Node.CheckpointBytes = c.Rack, c.Broker, c.CheckpointBytes
 	b.Node.Partition.FetchMaxBytes = c.FetchMaxBytes
 	setReplication(&b.Node, c.Broker)
+	// Kafka accepts values outside the range that package storage allows, so they are clamped.
 	b.Storage.IndexIntervalBytes = min(max(c.Broker.Int("log.index.interval.bytes"), 1), 1<<30)
 	b.TCP.RequestMemory, b.TCP.MaxRequestBytes = c.MemoryMax, c.SocketRequestMaxBytes
 	b.TCP.MaxDecompressed = max(b.TCP.MaxDecompressed, c.MaxDecompressedBytes)
@@ -51,6 +53,7 @@ func setReplication(n *broker.Config, given metadata.BrokerConfig) {
 	millis := func(name string) time.Duration { return time.Duration(given.Int(name)) * time.Millisecond }
 	n.Partition.Sessions.Slots = int(given.Int("max.incremental.fetch.session.cache.slots"))
 	n.Partition.MaxLag = millis("replica.lag.time.max.ms")
+	// There is only one replica selector, the rack-aware one (KIP-392). An empty value turns it off.
 	n.Partition.RackAware = given.Text("replica.selector.class") != ""
 	f := &n.Fetcher
 	f.MaxWait, f.MinBytes = millis("replica.fetch.wait.max.ms"), int32(given.Int("replica.fetch.min.bytes"))

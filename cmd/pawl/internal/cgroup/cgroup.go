@@ -66,6 +66,7 @@ func limitFiles(groups, mounts string) (names []string) {
 		if !ok || !visible {
 			continue
 		}
+		// below is the process's cgroup relative to the mount point. The limits of its ancestors apply too.
 		for dir := path.Join("/", below); ; dir = path.Dir(dir) {
 			for _, file := range files {
 				names = append(names, path.Join(mountPoint, dir, file))
@@ -95,9 +96,11 @@ func memoryGroup(groups string) (group string, v1 bool) {
 
 var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// memoryMount parses a line of mountinfo (see proc(5)) and reports whether it
-// mounts the memory controller of the given version.
+// memoryMount parses a line of mountinfo (see proc(5)) and reports whether it mounts the memory controller
+// of the given version. subtree is the cgroup that appears at mountPoint.
 func memoryMount(line string, v1 bool) (subtree, mountPoint string, ok bool) {
+	// The fourth and fifth fields are the mount's root and its mount point. After " - " come the file system
+	// type, the source and the options, which in version 1 name the controllers.
 	before, after, _ := strings.Cut(line, " - ")
 	mount, super := strings.Fields(before), strings.Fields(after)
 	if len(mount) < 5 || len(super) < 2 {

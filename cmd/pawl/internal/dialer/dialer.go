@@ -42,6 +42,7 @@ type Dialer struct {
 	brokers map[string]*broker // by address
 }
 
+// broker is what a Dialer knows about the responsiveness of one address.
 type broker struct {
 	lastResponse time.Time     // zero if there was none
 	probeStart   time.Time     // zero unless a probe is in flight
@@ -123,6 +124,8 @@ func (d *Dialer) watch(addr string, config *tls.Config, delay time.Duration, abo
 	stopped := make(chan struct{})
 	timer := time.AfterFunc(delay, func() {
 		var nextProbe time.Time
+		// Check every checkInterval whether the broker is hung. The pause between probes doubles, up to a
+		// minute, because a healthy broker may hold a request for a long time.
 		for interval := requestDelay; !d.hung(addr); {
 			if time.Now().After(nextProbe) {
 				d.startProbe(addr, config)
@@ -142,6 +145,7 @@ func (d *Dialer) watch(addr string, config *tls.Config, delay time.Duration, abo
 	}
 }
 
+// startProbe probes addr in the background, unless a probe of it is in flight or the Dialer is closed.
 func (d *Dialer) startProbe(addr string, config *tls.Config) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -190,6 +194,8 @@ func (d *Dialer) hung(addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	b, patience := d.broker(addr), firstPatience
+	// A broker that has responded before gets longer: twice its slowest probe, up to the timeout, and at
+	// least laterPatience.
 	if !b.lastResponse.IsZero() {
 		patience = max(laterPatience, min(2*b.slowestProbe, d.timeout))
 	}
@@ -204,7 +210,7 @@ func (d *Dialer) hung(addr string) bool {
 	return false // there is no alternative, or the network is slow
 }
 
-// broker requires d.mu.
+// broker returns the entry for addr, which it creates if necessary. The caller must hold d.mu.
 func (d *Dialer) broker(addr string) *broker {
 	if d.brokers[addr] == nil {
 		d.brokers[addr] = &broker{}

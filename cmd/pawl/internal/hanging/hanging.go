@@ -34,6 +34,7 @@ func Find(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) ([
 	if err != nil {
 		return nil, err
 	}
+	// start identifies a transaction on a partition by its first offset.
 	type start struct {
 		topic     string
 		partition int32
@@ -41,6 +42,8 @@ func Find(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) ([
 	}
 	untracked := map[start]bool{}
 	for _, p := range before {
+		// A coordinator tracks the transaction if it lists this partition, or is writing its markers
+		// (PrepareCommit or PrepareAbort). txn is the zero value if no coordinator knows the producer.
 		txn := tracked[p.ProducerID]
 		if !strings.HasPrefix(txn.State, "Prepare") && !txn.Topics.Lookup(p.Topic, p.Partition) {
 			untracked[start{p.Topic, p.Partition, p.CurrentTxnStartOffset}] = true
@@ -54,6 +57,8 @@ func Find(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) ([
 
 // Abort writes an abort marker for a transaction that Find returned.
 func Abort(ctx context.Context, client *kgo.Client, p kadm.DescribedProducer) error {
+	// The coordinator epoch is -1 if the partition has no marker of this producer yet. Like Kafka's tool,
+	// send 0 then.
 	written, err := kadm.NewClient(client).WriteTxnMarkers(ctx, kadm.TxnMarkers{
 		ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
 		Topics: kadm.TopicsSet{p.Topic: {p.Partition: {}}},
@@ -68,6 +73,7 @@ func Abort(ctx context.Context, client *kgo.Client, p kadm.DescribedProducer) er
 	return result.Err
 }
 
+// openTransactions returns an entry for each producer and partition with an open transaction.
 func openTransactions(ctx context.Context, admin *kadm.Client, partitions kadm.TopicsSet) ([]kadm.DescribedProducer, error) {
 	if len(partitions) == 0 {
 		return nil, nil

@@ -16,14 +16,14 @@ type Queue struct {
 	report   func(dropped int64)
 
 	mu      sync.Mutex
-	lines   []line // the first is being written
-	bytes   int
+	lines   []line        // the first is being written
+	bytes   int           // size of the lines that have not been written
 	drained chan struct{} // closed when lines becomes empty
 }
 
 type line struct {
 	text         []byte
-	droppedAfter int64
+	droppedAfter int64 // number of lines dropped between this one and the next
 }
 
 // New returns a queue that drops lines while it holds maxBytes. It calls report with their number at the
@@ -50,6 +50,9 @@ func (q *Queue) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// drain writes the queued lines, and exits when there are none left. Write starts it when the queue stops
+// being empty. A line is removed only after it has been written, in the loop's post statement, so the queue
+// is never empty while drain runs and Write cannot start a second one.
 func (q *Queue) drain() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 )
 
 const (
+	// maxHelloBytes bounds the handshake, the PeerHello request with which a node opens a connection.
 	maxHelloBytes = 64 << 10
 	acceptBackoff = 50 * time.Millisecond
 )
@@ -31,9 +32,9 @@ type Network struct {
 	workers sync.WaitGroup
 
 	mu        sync.Mutex
-	side      []int           // the nodes on one side of the partition
-	partition context.Context // ends when side changes
-	heal      context.CancelFunc
+	side      []int              // the nodes on one side of the partition
+	partition context.Context    // ends when side changes
+	heal      context.CancelFunc // cancels partition
 }
 
 // New returns a network without proxies.
@@ -95,11 +96,15 @@ func (n *Network) Proxy(node int, listen, target string) error {
 	return nil
 }
 
+// serve proxies one accepted connection to target, the peer listener of node.
 func (n *Network) serve(source net.Conn, node int, target string) {
 	defer source.Close()
 	defer context.AfterFunc(n.ctx, func() { source.Close() })()
+	// Keep the bytes that readSource consumes, so that they can be forwarded too.
 	var hello bytes.Buffer
 	l := link{from: readSource(io.TeeReader(source, &hello)), to: node}
+	// A connection that is opened across the partition never reaches the target. Its data is discarded until
+	// the source gives up or the partition changes.
 	if partition, blocked := n.blocked(l); blocked {
 		defer context.AfterFunc(partition, func() { source.Close() })()
 		io.Copy(io.Discard, source)
@@ -120,6 +125,7 @@ func (n *Network) forward(dst net.Conn, src io.Reader, l link) {
 	buffer := make([]byte, 32<<10)
 	for {
 		size, readErr := src.Read(buffer)
+		// Hold the data until no partition blocks the link, or the network is closed.
 		for partition, blocked := n.blocked(l); blocked && n.ctx.Err() == nil; partition, blocked = n.blocked(l) {
 			<-partition.Done()
 		}

@@ -54,13 +54,15 @@ type Freed struct {
 	stillFull bool // a replica that has records is on a full disk
 }
 
-// Freed measures the replicas again, after records were deleted. It returns nil if no replica
-// responded both times.
+// Freed measures the replicas again, after records were deleted, and compares them with before. While a
+// replica that still has records is on a full disk, it repeats the measurement for up to freeWait. It
+// returns nil if no replica responded both times.
 func (before Sizes) Freed(ctx context.Context, admin *kadm.Client) (freed *Freed) {
 	for deadline := time.Now().Add(freeWait); len(before.byNode) > 0; {
 		var f Freed
 		for node, now := range MeasureReplicas(ctx, admin, before.topic, before.partition).byNode {
 			if was, ok := before.byNode[node]; ok {
+				// Add this replica to the totals. One that has grown meanwhile has freed nothing.
 				f = Freed{f.Bytes + max(was.bytes-now.bytes, 0), f.RemainingBytes + now.bytes, f.Replicas + 1,
 					f.stillFull || now.diskFull && now.bytes > 0}
 			}

@@ -21,6 +21,8 @@ func PartitionProblem(ctx context.Context, client *kgo.Client, nodes []int32, to
 			continue
 		}
 		for _, p := range status.Problems {
+			// Corruption replaces any earlier finding. Otherwise the first problem is kept, except for
+			// under-replication, which does not prevent writes.
 			if p.Topic == topic && p.Partition != nil && *p.Partition == partition &&
 				(p.Kind == health.Corruption || found == nil && p.Kind != health.UnderReplicated) {
 				found = &p

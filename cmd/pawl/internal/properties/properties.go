@@ -124,6 +124,8 @@ func unescape(s string) (string, error) {
 				return "", errEscape
 			}
 			i += 4
+			// i is now at the last digit. If a second escape follows and the two form a UTF-16 surrogate
+			// pair, combine them and skip its six bytes.
 			if low, _ := codeUnit(s[i+1:]); utf16.DecodeRune(r, low) != utf8.RuneError {
 				r, i = utf16.DecodeRune(r, low), i+6
 			}

@@ -20,7 +20,8 @@ const (
 	staleLimit = 5 * time.Second
 )
 
-// await shows progress until the plan is empty, and then verifies the moves.
+// await shows progress until the controller's plan has no moves left, and then verifies that the given moves
+// took effect. poll fetches the unfinished moves. Its errors are tolerated for outageLimit.
 func await(ctx context.Context, a *cli.App, moves []wire.BalanceMove, poll func() (wire.BalancePlan, error)) error {
 	defer a.Progress("")
 	lastResponse := time.Now()
@@ -53,8 +54,8 @@ func progress(total int, left []wire.BalanceMove) string {
 	return text
 }
 
-// verify fails if a move has left the plan without taking effect, so that a cancelled
-// drain does not pass for a finished one. A later plan may have chosen other nodes.
+// verify fails if a move has left the plan without taking effect, so that a cancelled drain does not pass
+// for a finished one. Because a broker's metadata may be stale, it retries for staleLimit first.
 func verify(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
 	begun := time.Now()
 	return a.Watch(ctx, "", func(ctx context.Context, admin *kadm.Client) (bool, error) {
@@ -62,6 +63,9 @@ func verify(ctx context.Context, a *cli.App, moves []wire.BalanceMove) error {
 		if err != nil {
 			return false, err
 		}
+		// Find a move that has not taken effect: the partition has the wrong number of replicas, or still
+		// has one that the move was to remove. The new replicas are not compared, because a later plan may
+		// have chosen other nodes. A partition that was deleted passes.
 		i := slices.IndexFunc(moves, func(m wire.BalanceMove) bool {
 			p, exists := topics[m.Topic].Partitions[m.Partition]
 			shouldHaveLeft := func(n int32) bool { return slices.Contains(m.From, n) && !slices.Contains(m.To, n) }

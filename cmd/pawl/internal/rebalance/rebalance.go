@@ -49,6 +49,8 @@ func Run(ctx context.Context, a *cli.App, req wire.BalanceRequest, wait bool) er
 	return a.Print(result, func(w io.Writer) { printPlan(w, plan, outcome) })
 }
 
+// call sends r to the controller and returns its plan. Both travel in tagged fields of
+// AlterPartitionReassignments. A controller that cannot plan omits the field, which yields ErrUnsupported.
 func call(ctx context.Context, a *cli.App, r wire.BalanceRequest) (plan wire.BalancePlan, err error) {
 	err = a.WithClient(ctx, r.Topic, func(ctx context.Context, client *kgo.Client) error {
 		req := r.Request()

@@ -108,6 +108,8 @@ func (c Config) writeSmall(ctx context.Context, client *kgo.Client, key []byte) 
 	return client.ProduceSync(ctx, records...).FirstErr()
 }
 
+// smallRate returns the small transactions per second that the given number of concurrent producers commit
+// in total.
 func (c Config) smallRate(ctx context.Context, producers int) (total float64, err error) {
 	clients := make([]*kgo.Client, producers)
 	for i := range clients {
@@ -117,6 +119,7 @@ func (c Config) smallRate(ctx context.Context, producers int) (total float64, er
 		defer clients[i].Close()
 	}
 	rates, errs := make([]float64, producers), make([]error, producers)
+	// The rates of the second run overwrite those of the warm-up.
 	for _, duration := range []time.Duration{c.Warmup, c.Duration} {
 		var wg sync.WaitGroup
 		for i, client := range clients {
@@ -140,6 +143,8 @@ func (c Config) smallRate(ctx context.Context, producers int) (total float64, er
 	return total, nil
 }
 
+// visibility runs small transactions one at a time. For each it returns the time from the commit call until
+// the same client has consumed all of its records with read_committed.
 func (c Config) visibility(ctx context.Context) (samples []time.Duration, err error) {
 	client, err := c.producer(ctx, c.transactionalID(0), kgo.ConsumeTopics(c.Topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
@@ -191,6 +196,8 @@ func (c Config) throughput(ctx context.Context, transactional bool) (float64, er
 	value := make([]byte, bulkRecordBytes)
 	rand.Read(value)
 	var records int64
+	// write produces round-robin to the partitions for the duration, counts in records, and waits for the
+	// acknowledgements.
 	write := func(duration time.Duration) error {
 		promise := kgo.AbortingFirstErrPromise(client)
 		for start := time.Now(); time.Since(start) <= duration && ctx.Err() == nil; records++ {
