@@ -9,7 +9,7 @@ import (
 
 // ban restricts the use of a package.
 type ban struct {
-	rule   string
+	rule   string // name of the rule in findings and waivers; empty exempts the package from a parent's ban
 	advice string
 	// allowed lists the names that may still be used. If it is empty, the import itself is a
 	// finding.
@@ -89,10 +89,12 @@ func (c *checker) imported(spec *ast.ImportSpec) {
 // use reports a use of a banned name from a package that is partly allowed.
 func (c *checker) use(id *ast.Ident) {
 	obj := c.pass.TypesInfo.Uses[id]
+	// Only package-level names are restricted, not methods, fields, local names or builtins.
 	if obj == nil || obj.Pkg() == nil || obj.Parent() != obj.Pkg().Scope() {
 		return
 	}
 	path, name := obj.Pkg().Path(), obj.Name()
+	// Error numbers such as syscall.ENOSPC are allowed.
 	if _, isConst := obj.(*types.Const); isConst && path == "syscall" && name[0] == 'E' {
 		return
 	}

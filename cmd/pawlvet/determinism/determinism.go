@@ -72,7 +72,10 @@ func run(pass *analysis.Pass) (any, error) {
 	return c.waivers.reportInvalid(pass), nil
 }
 
-// node checks one node, which is the last element of stack.
+// node checks one syntax node, which is the last element of stack. The methods that it calls each apply one
+// rule and report their own findings: written and assigned look for changes to package-level variables, use
+// and imported for banned packages, rangeOver for map iteration, and arithmetic and floatOp for floating
+// point.
 func (c *checker) node(n ast.Node, stack []ast.Node) {
 	switch n := n.(type) {
 	case *ast.GoStmt:
@@ -83,6 +86,7 @@ func (c *checker) node(n ast.Node, stack []ast.Node) {
 		switch n.Op {
 		case token.ARROW:
 			c.report(n, "channel", "channel: results arrive as events, through Step")
+		// Taking the address of a variable counts as writing it.
 		case token.AND:
 			c.written(n.X, stack)
 		}
@@ -101,6 +105,7 @@ func (c *checker) node(n ast.Node, stack []ast.Node) {
 	case *ast.AssignStmt:
 		for _, left := range n.Lhs {
 			c.assigned(left, n.Tok, stack)
+			// A compound assignment such as += does arithmetic.
 			if n.Tok != token.ASSIGN && n.Tok != token.DEFINE {
 				c.floatOp(left, n)
 			}
@@ -124,6 +129,8 @@ func (c *checker) call(n *ast.CallExpr, stack []ast.Node) {
 			c.written(n.Args[0], stack)
 		}
 	case *types.Func:
+		// These report, in order: map order and unstable sorts, printed addresses, protobuf text, and
+		// methods that can change a package-level variable.
 		c.ordered(n, obj, stack)
 		c.formatted(n, obj)
 		c.protobuf(n, obj)
@@ -131,13 +138,14 @@ func (c *checker) call(n *ast.CallExpr, stack []ast.Node) {
 	}
 }
 
+// callee returns the object that a call names, or nil if the function is not given by a name.
 func (c *checker) callee(n *ast.CallExpr) types.Object {
 	switch f := ast.Unparen(n.Fun).(type) {
 	case *ast.Ident:
 		return c.pass.TypesInfo.Uses[f]
 	case *ast.SelectorExpr:
 		return c.pass.TypesInfo.Uses[f.Sel]
-	case *ast.IndexExpr:
+	case *ast.IndexExpr: // an instantiation of a generic function
 		return c.callee(&ast.CallExpr{Fun: f.X})
 	}
 	return nil
@@ -163,6 +171,7 @@ func (c *checker) files() {
 			}
 		}
 	}
+	// Files that are excluded on this platform have no syntax tree, so their findings go to another file.
 	for _, name := range c.pass.IgnoredFiles {
 		if last := len(c.pass.Files) - 1; last >= 0 && !strings.HasSuffix(name, "_test.go") {
 			c.report(c.pass.Files[last].Name, "build",

@@ -11,15 +11,19 @@ import (
 // This file reports formatting whose output differs between runs (addresses and protobuf text), and
 // floating-point arithmetic.
 
-// formatted reports fmt calls that print an address.
+// formatted reports a call n of the function f if it is a print function of fmt and would print an address
+// or a protobuf message.
 func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
 	if f.Pkg() == nil || f.Pkg().Path() != "fmt" || strings.Contains(strings.ToLower(f.Name()), "scan") {
 		return
 	}
 	sig := f.Signature()
+	// The operands' types are unknown if they are passed as a slice.
 	if !sig.Variadic() || n.Ellipsis.IsValid() {
 		return
 	}
+	// first is the index of the first operand. In Printf and its relatives the format precedes it. verbs
+	// stays empty unless the format is a constant.
 	first := sig.Params().Len() - 1
 	var verbs []byte
 	if strings.HasSuffix(f.Name(), "f") && first > 0 && len(n.Args) >= first {
@@ -33,6 +37,7 @@ func (c *checker) formatted(n *ast.CallExpr, f *types.Func) {
 		}
 	}
 	for i := first; i < len(n.Args); i++ {
+		// %T prints only the type.
 		if k := i - first; k < len(verbs) && verbs[k] == 'T' {
 			continue
 		}
@@ -56,14 +61,15 @@ func (c *checker) constant(e ast.Expr) (string, bool) {
 	return constant.StringVal(v), true
 }
 
-// verbsOf lists a format's verbs, one for each argument; nil if arguments are
-// taken out of order.
+// verbsOf lists a format's verbs, one for each operand. It returns nil if verbs and operands do not pair up
+// in order, as with a * width or an explicit argument index.
 func verbsOf(format string) []byte {
 	var verbs []byte
 	for i := 0; i < len(format); i++ {
 		if format[i] != '%' {
 			continue
 		}
+		// Skip the flags, the width and the precision.
 		for i++; i < len(format) && strings.IndexByte("+-# 0123456789.", format[i]) >= 0; i++ {
 		}
 		if i == len(format) || format[i] == '*' || format[i] == '[' {
@@ -76,8 +82,8 @@ func verbsOf(format string) []byte {
 	return verbs
 }
 
-// printsAddress reports whether fmt prints an address for a value of type t. It cannot see
-// through interfaces.
+// printsAddress reports whether fmt prints an address for a value of type t. It cannot see through
+// interfaces. depth is how far t is nested in the operand; it is limited so that recursive types terminate.
 func printsAddress(t types.Type, depth int) bool {
 	if depth > 4 || formatsItself(t) {
 		return false
@@ -88,6 +94,7 @@ func printsAddress(t types.Type, depth int) bool {
 	case *types.Basic:
 		return u.Kind() == types.UnsafePointer
 	case *types.Pointer:
+		// fmt follows a pointer only at the top level, and only to a struct, array, slice or map.
 		if depth > 0 {
 			return true
 		}
@@ -152,6 +159,7 @@ func (c *checker) arithmetic(n *ast.BinaryExpr, op token.Token) {
 	}
 }
 
+// floatOp reports a finding at the node at if operand has a floating-point or complex type.
 func (c *checker) floatOp(operand ast.Expr, at ast.Node) {
 	t := c.pass.TypesInfo.TypeOf(operand)
 	if t == nil {

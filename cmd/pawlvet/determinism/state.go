@@ -26,7 +26,8 @@ func (c *checker) written(e ast.Expr, stack []ast.Node) {
 	c.report(e, "global", "package-level variable %s is written: it would carry state from one run into the next; make it a field of the node", v.Name())
 }
 
-// pointerReceiver reports a method that can change a package-level variable.
+// pointerReceiver reports a call of a pointer method on a package-level variable, which implicitly takes the
+// variable's address. It does not report a variable that is already a pointer.
 func (c *checker) pointerReceiver(n *ast.CallExpr, f *types.Func, stack []ast.Node) {
 	recv := f.Signature().Recv()
 	sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr)

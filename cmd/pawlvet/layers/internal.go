@@ -2,8 +2,10 @@ package layers
 
 import "strings"
 
-// allowedImports returns the table entry that applies to a package. A package
-// under X/internal with no entry of its own may import X and whatever X may. Those under
+// allowedImports returns the entry of importTable that applies to a package: a space-separated list of
+// packages, or the wildcard anything. ok is false if the package needs an entry and has none.
+//
+// A package under X/internal with no entry of its own may import X and whatever X may. Those under
 // broker/internal must have an entry, since broker imports nearly everything.
 func allowedImports(name string) (line string, ok bool) {
 	if line, ok = importTable[name]; ok {

@@ -49,7 +49,8 @@ func Check(pkgs []Package) []string {
 	return append(findings, unused(found)...)
 }
 
-// forbidden applies the rules that override the table. Some also apply to tests.
+// forbidden applies the rules that override the table: those in the list never, some of which also apply to
+// tests, and the limit on third-party imports of the core (coreTrees, except for hosts).
 func forbidden(name string, p Package) (findings []string) {
 	for _, n := range never {
 		if !within(name, n.tree) {

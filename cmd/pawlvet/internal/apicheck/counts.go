@@ -28,9 +28,11 @@ func growCounts(released, current tree, counts []string) {
 		before, _ := released.lookup(path, name).(*types.Const)
 		after, _ := current.lookup(path, name).(*types.Const)
 		if before != nil && after != nil && after.Val().Kind() == constant.Int && constant.Compare(before.Val(), token.LSS, after.Val()) {
+			// Overwrite the object in place, so that every reference to it sees the new value.
 			*before = *types.NewConst(before.Pos(), before.Pkg(), name, before.Type(), after.Val())
 		}
 	}
+	// Evaluate the length of every array type again, now that the constants have changed.
 	for _, p := range released {
 		for expr, tv := range p.TypesInfo.Types {
 			syntax, _ := expr.(*ast.ArrayType)

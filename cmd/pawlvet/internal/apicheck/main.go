@@ -35,6 +35,8 @@ func main() {
 	fmt.Println("compatible with the released API")
 }
 
+// incompatibleChanges returns the incompatible changes to the importable packages of the release. It permits
+// the exceptions by rewriting the loaded type information (growCounts and move.undo) before apidiff sees it.
 func incompatibleChanges(releasedDir, currentDir string, counts []string) (changes []string, err error) {
 	released, releasedErr := load(releasedDir)
 	current, currentErr := load(currentDir)

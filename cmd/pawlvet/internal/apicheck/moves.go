@@ -8,18 +8,20 @@ import (
 	"strings"
 )
 
-// move is a current type that released names in other packages are aliases of.
+// move is a type that is now defined in another package than in the release, usually with an alias left
+// under the released name.
 //
-// apidiff compares the fields and methods of two types only if both belong to the
-// package that it is comparing, and otherwise requires equal qualified names. So
-// a moved type is declared, in both trees, to belong where the release had it.
+// apidiff compares the fields and methods of two types only if both belong to the package that it is
+// comparing, and otherwise requires equal qualified names. So undo edits the type information of both trees,
+// to make a moved type belong where the release had it.
 type move struct {
-	current  *types.TypeName
-	released []*types.TypeName // more than one if types were merged
-	names    []releasedName
+	current  *types.TypeName   // the definition in the current tree
+	released []*types.TypeName // the released definition behind each of names; they differ if types were merged
+	names    []releasedName    // the released names, aliases included, that now denote the type
 }
 
-// releasedName is a declaration in the release and the package that has it now.
+// releasedName is a type name that the release declares. before is its package in the released tree, and
+// after the corresponding package in the current tree.
 type releasedName struct {
 	name          string
 	before, after *types.Package
@@ -27,11 +29,13 @@ type releasedName struct {
 
 // findMoves returns the types that have moved to another package since the release.
 func findMoves(released, current tree) (moves []*move) {
+	// First group all released type names by the current type that they denote, whether it has moved or not.
 	byType := map[*types.TypeName]*move{}
 	for _, path := range slices.Sorted(maps.Keys(released)) {
 		pkg, now := released[path].Types, current.successor(released, path)
 		for _, name := range pkg.Scope().Names() {
 			before, after := definedType(pkg.Scope().Lookup(name)), definedType(current.lookup(now, name))
+			// Skip names that are not defined types in both trees, and aliases of types from other modules.
 			if before == nil || after == nil || !released.defines(before) {
 				continue
 			}
@@ -42,7 +46,8 @@ func findMoves(released, current tree) (moves []*move) {
 			}
 			m.released = append(m.released, before.Obj())
 			m.names = append(m.names, releasedName{name, pkg, current[now].Types})
-			// apidiff cannot match a generic type with a generic alias of it.
+			// apidiff cannot match a generic type with a generic alias of it. So in both trees such an alias
+			// is overwritten with a name for the generic type itself.
 			for obj, t := range map[types.Object]*types.Named{pkg.Scope().Lookup(name): before, current.lookup(now, name): after} {
 				if alias := obj.(*types.TypeName); alias.IsAlias() && t.TypeParams().Len() > 0 {
 					*alias = *types.NewTypeName(alias.Pos(), alias.Pkg(), name, t)
@@ -50,6 +55,8 @@ func findMoves(released, current tree) (moves []*move) {
 			}
 		}
 	}
+	// Keep a type only if one of its names is outside the package that now defines it, or is in a package
+	// whose path has changed.
 	return slices.DeleteFunc(moves, func(m *move) bool {
 		return !slices.ContainsFunc(m.names, func(n releasedName) bool { return n.after != m.current.Pkg() || n.before.Path() != n.after.Path() })
 	})
@@ -63,6 +70,7 @@ func (t tree) successor(released tree, path string) string {
 		return path
 	}
 	scope := released[path].Types.Scope()
+	// Drop the packages that the release already had, and those that lack one of the exported types.
 	candidates := slices.DeleteFunc(slices.Sorted(maps.Keys(t)), func(other string) bool {
 		return released[other] != nil || slices.ContainsFunc(scope.Names(), func(name string) bool {
 			return token.IsExported(name) && definedType(scope.Lookup(name)) != nil && t.lookup(other, name) == nil
@@ -74,6 +82,7 @@ func (t tree) successor(released tree, path string) string {
 	return candidates[0]
 }
 
+// defines reports whether a type is defined in one of the tree's packages.
 func (t tree) defines(named *types.Named) bool {
 	for _, p := range t {
 		if p.Types == named.Obj().Pkg() {
@@ -113,6 +122,8 @@ func (m *move) undo(before *types.Package) {
 		*m.released[0] = *types.NewTypeName(m.released[0].Pos(), n.after, n.name, m.released[0].Type())
 		return
 	}
+	// home is the name that the type gets in both trees: one in the package being compared, or else the
+	// first. The objects are overwritten in place, so that all references to them change too.
 	home := m.names[max(0, slices.IndexFunc(m.names, func(n releasedName) bool { return n.before == before }))]
 	for _, obj := range m.released {
 		*obj = *types.NewTypeName(obj.Pos(), home.before, home.name, obj.Type())
