@@ -44,7 +44,7 @@ func vet(patterns []string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	var core []*packages.Package
+	var core []*packages.Package // the packages that must be deterministic
 	var files []*ast.File
 	for _, p := range pkgs {
 		if len(p.Errors) > 0 {
@@ -55,6 +55,7 @@ func vet(patterns []string) (int, error) {
 			core = append(core, p)
 		}
 	}
+	// A waiver is a source comment that exempts code from a determinism rule.
 	findings, waivers, err := determinism.Print(os.Stdout, core)
 	if err != nil {
 		return 0, err
@@ -63,6 +64,8 @@ func vet(patterns []string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	// The import rules are checked for the whole module, whatever the patterns. An error from Load
+	// is returned after the report.
 	placed, err := layers.Load(root)
 	broken := layers.Check(placed)
 	for _, finding := range broken {
