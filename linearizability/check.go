@@ -44,7 +44,9 @@ func DefaultOptions() Options {
 	return Options{Options: anomaly.Options{Atomic: true, Dense: true}, Search: model.DefaultLimits()}
 }
 
-// Verdict is the result of checking a history.
+// Verdict is the result of checking a history. The two checkers are the exact check, which is
+// package anomaly, and Porcupine's search. A window is a part of the history that is small enough
+// to search.
 type Verdict struct {
 	Status   Status
 	Findings []anomaly.Finding
@@ -182,6 +184,7 @@ func (v *Verdict) checkTopic(name string, h *history.History, opt Options) {
 	switch w.Check() {
 	case model.Illegal:
 		v.Suspects = append(v.Suspects, w)
+		// The culprit is the first operation whose response no linearization explains.
 		culprit := model.Accused(ops, w)
 		v.Findings = append(v.Findings, anomaly.Finding{
 			Kind: anomaly.TopicOrder, Partition: history.Partition{Topic: name}, Operations: []int{culprit.ID},
@@ -201,6 +204,9 @@ func finalOf(h *history.History, p history.Partition) *history.Log {
 	return nil
 }
 
+// checkLog runs the exact check on one partition's log, and then cross-checks the result with
+// Porcupine. final is nil if the final log was not read. The Porcupine models need it, so only the
+// exact check runs in that case.
 func (v *Verdict) checkLog(p history.Partition, part *partitionOps, final *history.Log, opt Options) {
 	if len(part.log) == 0 && final == nil {
 		return
@@ -219,14 +225,18 @@ func (v *Verdict) checkLog(p history.Partition, part *partitionOps, final *histo
 		return
 	}
 	v.checkStart(p, part.log, final, found, opt)
-	// The log model cannot express gaps, records read below the final start offset, or the
-	// start offset itself.
+	// The log model sees only the records of the final log. If a prefix was deleted, the exact
+	// check may fail on records that the model does not see, so the two results are not comparable.
 	comparable := final.Start == 0 && !slices.ContainsFunc(part.log, func(o *history.Operation) bool { return o.Start > 0 })
+	// Gaps and wrong log start offsets do not count as failures here, because the log model cannot
+	// express them.
 	exactFailed := slices.ContainsFunc(found, func(f anomaly.Finding) bool {
 		return f.Kind != anomaly.Gap && f.Kind != anomaly.DeletedRead && f.Kind != anomaly.StartAhead
 	})
 	windows, err := model.Log(p, part.log, final, opt.Atomic, opt.Search)
 	if err != nil {
+		// The history contradicts the final log in any order, so the exact check should have failed
+		// too.
 		if !exactFailed {
 			v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check passes, but the model reports: %v", p, err))
 		}
@@ -242,11 +252,15 @@ func (v *Verdict) checkStart(p history.Partition, ops []*history.Operation, fina
 	if !slices.ContainsFunc(ops, deletes) {
 		return
 	}
+	// Of the exact check's findings, the start offset model can express only DeletedRead.
 	exactFailed, comparable := false, true
 	for _, f := range found {
 		exactFailed = exactFailed || f.Kind == anomaly.DeletedRead
 	}
-	for _, o := range ops { // the model does not detect a response that contradicts its own request
+	// The model does not compare a response with its own request. The results are therefore not
+	// comparable if a DeleteRecords reports a start offset below the requested one, or a Read
+	// reports one above its fetch offset.
+	for _, o := range ops {
 		comparable = comparable && !(o.Kind == history.DeleteRecords && o.Start < o.From || o.Kind == history.Read && o.Start > o.From)
 	}
 	v.crossCheck("start of "+p.String(), model.Start(p, ops, final, opt.Search), exactFailed, comparable)
@@ -264,6 +278,8 @@ func topicDeletions(h *history.History, topic string) (at []history.Time) {
 	return at
 }
 
+// checkCommitted checks one group's committed offset in one partition. deletions is the result of
+// topicDeletions. Both checkers run, unless the offset may have been deleted.
 func (v *Verdict) checkCommitted(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, opt Options) {
 	name := fmt.Sprintf("%s group %s", p, group)
 	if problem := firstNonUnique(ops, history.Commit); problem != "" {
@@ -291,6 +307,7 @@ func (v *Verdict) checkDeletedOffsets(group string, p history.Partition, ops []*
 		v.Unjudged = append(v.Unjudged, name+": search is disabled")
 		return
 	}
+	// Forgotten builds a single window, with a model in which deletions clear the offset.
 	w := model.Forgotten(group, p, ops, deletions, opt.Search)
 	v.addWindow(w)
 	switch w.Check() {
@@ -326,6 +343,7 @@ func (v *Verdict) crossCheck(name string, windows []*model.Window, exactFailed, 
 			unknown = true
 		}
 	}
+	// The exact check failed, but Porcupine searched the whole history and found it legal.
 	if exactFailed && comparable && !illegal && !unknown && len(windows) == 1 && windows[0].Whole {
 		v.Disagreements = append(v.Disagreements, fmt.Sprintf("%s: the exact check has findings, Porcupine finds it legal", name))
 	}

@@ -14,7 +14,7 @@ import (
 // between them, so a register with unique values is linearizable if and only if its
 // clusters can be ordered. Let f be the first return in a cluster and s the last call.
 // Cluster A must precede B if f(A) < s(B), because an operation of A then ended before one
-// of B began.
+// of B began. The interval between f and s is the cluster's zone.
 //
 // Any cycle of this relation contains one of length two, so it is enough to look for two
 // clusters that must each precede the other: two forward zones (f < s) that overlap, or a
@@ -41,15 +41,17 @@ type registerCheck struct {
 // cluster is a commit and the fetches that returned it.
 type cluster struct {
 	write       *history.Operation // nil for the initial state, before any commit
-	reads       int
-	firstReturn history.Time // f
-	firstOp     *history.Operation
-	lastCall    history.Time // s
-	lastOp      *history.Operation
+	reads       int                // number of fetches
+	firstReturn history.Time       // f, the earliest return of the commit and its fetches
+	firstOp     *history.Operation // the operation with that return; nil for the initial state
+	lastCall    history.Time       // s, the latest call of the commit and its fetches
+	lastOp      *history.Operation // the operation with that call; nil for an unread initial state
 }
 
 const minTime = history.Time(-1 << 63)
 
+// gather builds the clusters. The initial state counts as a commit of token 0 that returned before
+// all operations. A commit that is not OK has no return time, so only its fetches bound f.
 func (c *registerCheck) gather(ops []*history.Operation) {
 	none := &cluster{firstReturn: minTime, lastCall: minTime}
 	c.clusters = []*cluster{none}
@@ -79,7 +81,7 @@ func (c *registerCheck) addFetch(o *history.Operation, k *cluster) {
 	switch {
 	case k == nil:
 		f.Kind, f.Text = Unwritten, fmt.Sprintf("token %#x belongs to no commit", uint64(o.Token))
-	case k.write == nil:
+	case k.write == nil: // token 0: the fetch found no commit
 		if o.Committed == history.NoOffset {
 			k.add(o)
 			return
@@ -112,7 +114,8 @@ func (k *cluster) add(o *history.Operation) {
 	}
 }
 
-// zones returns the clusters whose commit is known to have taken effect.
+// zones returns the initial state and the clusters whose commit is known to have taken effect,
+// because it was acknowledged or fetched. It reuses the memory of c.clusters.
 func (c *registerCheck) zones() []*cluster {
 	return slices.DeleteFunc(c.clusters, func(k *cluster) bool {
 		return k.write != nil && k.reads == 0 && k.write.Outcome != history.OK
@@ -146,6 +149,8 @@ func (c *registerCheck) checkBackward(zones []*cluster) {
 	var open *cluster
 	next := 0
 	for _, k := range backward {
+		// Of the forward zones that begin before k does, open is the one that ends last. k is
+		// inside it if k also ends first.
 		for next < len(forward) && forward[next].firstReturn < k.lastCall {
 			if open == nil || forward[next].lastCall > open.lastCall {
 				open = forward[next]
@@ -166,8 +171,10 @@ func sortedForward(zones []*cluster) []*cluster {
 	return forward
 }
 
-// conflict reports two clusters that must each precede the other. The offending operation
-// is the last fetch of the older one.
+// conflict reports two clusters that must each precede the other. If the last operation of one is a
+// fetch, that cluster is called the older one and the fetch is reported as stale: it was called
+// after the newer commit was in force. If neither ends with a fetch, or the newer one is the
+// initial state, the finding is a CommitOrder.
 func (c *registerCheck) conflict(a, b *cluster) {
 	older := a
 	if older.lastOp == nil || older.lastOp.Kind != history.FetchCommitted {

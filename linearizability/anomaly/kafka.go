@@ -9,9 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// KafkaOp is one completed operation of Jepsen's Kafka workload: an assign if Assign is
-// set, and otherwise its Sends followed by its Polls. A client that restarts after a crash
-// is a new Process.
+// KafkaOp is one completed operation of Jepsen's Kafka workload: an assign if Assign is set, and
+// otherwise its Sends followed by its Polls. As in Jepsen, a key names one log, like a Kafka
+// partition, and a process is a client. A client that restarts after a crash is a new Process.
 type KafkaOp struct {
 	Process int
 	Outcome history.Outcome
@@ -70,12 +70,15 @@ type kafkaKey struct {
 	writers map[history.Value]int // index of the operation that sent each value
 	polled  map[history.Value]int // the first OK operation that returned it
 	pairs   []history.Record      // every (offset, value) known to be in the log
-	// The fields below index the occupied offsets consecutively, so gaps do not count.
+	// The fields below number the occupied offsets from 0, so that a gap in the offsets does not
+	// look like a skipped record. This number is called the record's index. A value has several
+	// indexes only if it was duplicated.
 	order []history.Record      // one record for each index
 	first map[history.Value]int // the lowest index of each value
 	last  map[history.Value]int // the highest index of each value
 }
 
+// key returns the state of a key, which it creates on first use.
 func (c *kafkaCheck) key(name string) *kafkaKey {
 	k := c.keys[name]
 	if k == nil {
@@ -90,6 +93,8 @@ func (c *kafkaCheck) key(name string) *kafkaKey {
 	return k
 }
 
+// gather fills writers, polled and pairs for every key. It adds the offsets of sends in a second
+// loop, because tookEffect needs all polls.
 func (c *kafkaCheck) gather() {
 	for i := range c.ops {
 		for _, s := range c.ops[i].Sends {
@@ -136,8 +141,8 @@ func (c *kafkaCheck) tookEffect(i int) bool {
 	})
 }
 
-// buildOrder fills order, first and last. The least value represents an offset that has
-// several.
+// buildOrder sorts pairs, removes repeated ones, and fills order, first and last. If one offset has
+// several values, order holds the least.
 func (k *kafkaKey) buildOrder() {
 	slices.SortFunc(k.pairs, func(a, b history.Record) int {
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Value, b.Value))
@@ -155,6 +160,8 @@ func (k *kafkaKey) buildOrder() {
 	}
 }
 
+// checkKey reports the anomalies of one key that do not depend on the order of operations:
+// conflicting offsets, polled values without a valid send, and sent values that were never polled.
 func (c *kafkaCheck) checkKey(k *kafkaKey) {
 	k.checkPairs()
 	bound := -1 // highest polled index; all lower ones must have been polled too
@@ -178,6 +185,7 @@ func (c *kafkaCheck) checkKey(k *kafkaKey) {
 	c.checkUnpolled(k, bound)
 }
 
+// checkPairs reports offsets with two values and values at two offsets. pairs must be sorted.
 func (k *kafkaKey) checkPairs() {
 	offsetOf := make(map[history.Value]history.Offset)
 	for i, r := range k.pairs {
@@ -205,7 +213,9 @@ func (k *kafkaKey) writersOf(values ...history.Value) []int {
 	return ops
 }
 
-// checkUnpolled reports values that were sent and never polled.
+// checkUnpolled reports values that were sent and never polled. bound is the highest polled index.
+// A value is lost if its send took effect and a poll got as far as its index. It is unseen if its
+// send was acknowledged. One value can be both.
 func (c *kafkaCheck) checkUnpolled(k *kafkaKey, bound int) {
 	for _, v := range slices.Sorted(maps.Keys(k.writers)) {
 		if _, polled := k.polled[v]; polled {
@@ -233,6 +243,8 @@ type kafkaPosition struct {
 	op    int
 }
 
+// checkProcesses checks that the successive polls and sends of each process advance through each
+// key.
 func (c *kafkaCheck) checkProcesses() {
 	processes := make(map[int]*kafkaProcess)
 	for i := range c.ops {
@@ -243,6 +255,8 @@ func (c *kafkaCheck) checkProcesses() {
 			processes[o.Process] = p
 		}
 		if o.Assign != nil {
+			// The process loses its position in every key that is no longer assigned, so it may
+			// restart anywhere in that key later.
 			if o.Outcome != history.Failed {
 				keepOnly(p.polled, o.Assign)
 				keepOnly(p.sent, o.Assign)
@@ -262,6 +276,8 @@ func keepOnly(positions map[string]kafkaPosition, keys []string) {
 	}
 }
 
+// checkPolls checks that each poll of operation i continues where the process's last successful
+// poll of that key ended, and that its own records are consecutive. It updates p.polled.
 func (c *kafkaCheck) checkPolls(p *kafkaProcess, i int) {
 	for _, poll := range c.ops[i].Polls {
 		if len(poll.Records) == 0 {
@@ -280,6 +296,8 @@ func (c *kafkaCheck) checkPolls(p *kafkaProcess, i int) {
 	}
 }
 
+// checkSends checks that each send of operation i lands after the process's previous send to that
+// key, and updates p.sent. Skips are not checked, since other processes send to the key too.
 func (c *kafkaCheck) checkSends(p *kafkaProcess, i int) {
 	if c.ops[i].Outcome == history.Failed {
 		return
@@ -298,8 +316,9 @@ func (c *kafkaCheck) checkSends(p *kafkaProcess, i int) {
 	}
 }
 
-// checkAdvance checks two successive positions. It reports kind back if to is not after
-// from, and kind skip, unless that is empty, if to is more than one index after it.
+// checkAdvance checks two successive positions. It reports kind back if to is not after from, and
+// kind skip, unless that is empty, if to is more than one index after it. A value whose offset is
+// unknown is not checked.
 func (k *kafkaKey) checkAdvance(from, to kafkaPosition, skip, back Kind) {
 	i, okFrom := k.last[from.value]
 	j, okTo := k.last[to.value]

@@ -23,6 +23,7 @@ type Options struct {
 //
 // Each value must be appended by only one operation.
 func Log(p history.Partition, ops []*history.Operation, final *history.Log, opt Options) []Finding {
+	// The checks share a reference log (logCheck.slots), the best known content of the partition.
 	c := &logCheck{ops: ops, final: final, opt: opt, report: report{partition: p}}
 	c.findWriters()
 	c.buildSlots()
@@ -31,10 +32,10 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, opt 
 	c.checkReads()
 	c.checkSends()
 	if opt.Atomic {
-		c.checkTorn()
+		c.checkTorn() // no batch is partly visible
 	}
-	c.checkOrder()
-	c.checkStart()
+	c.checkOrder() // the order of the log agrees with the call and return times
+	c.checkStart() // log start offsets agree with the deletions
 	return c.report.sorted()
 }
 
@@ -46,9 +47,9 @@ type logCheck struct {
 	opt   Options
 
 	writers map[history.Value]writer
-	// slots is the reference log, in ascending offset order. If there is a final log, slots
-	// holds its records, preceded by the read or acknowledged ones below its start.
-	// Otherwise it holds all records that were read or acknowledged.
+	// slots is the reference log, in ascending offset order, and a slot is one of its records. If
+	// there is a final log, slots holds its records, preceded by the read or acknowledged ones
+	// below its start. Otherwise it holds all records that were read or acknowledged.
 	slots  []history.Record
 	slotOf map[history.Value]int // index in slots; the first one for a duplicate
 }
@@ -107,6 +108,7 @@ func (c *logCheck) buildSlots() {
 		}
 		return seen[i].Value < seen[j].Value
 	})
+	// If two different records were seen at one offset, keep the first and report the conflict.
 	for _, r := range slices.Compact(seen) {
 		if n := len(c.slots); n > 0 && c.slots[n-1].Offset == r.Offset {
 			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset},
@@ -147,6 +149,8 @@ func (c *logCheck) firstWitness(at history.Offset, v history.Value) []int {
 	return nil
 }
 
+// writerOf returns the ID of the append of v as a list for Finding.Operations, or nil if there is
+// none.
 func (c *logCheck) writerOf(v history.Value) []int {
 	if w, ok := c.writers[v]; ok {
 		return []int{w.op.ID}
@@ -154,7 +158,7 @@ func (c *logCheck) writerOf(v history.Value) []int {
 	return nil
 }
 
-// slot returns the index of the first slot at or after an offset.
+// slot returns the index of the first slot at or after an offset, or len(c.slots) if there is none.
 func (c *logCheck) slot(at history.Offset) int {
 	n := len(c.slots)
 	if n == 0 || at <= c.slots[0].Offset {
@@ -202,6 +206,7 @@ func (c *logCheck) checkFinal() {
 	}
 }
 
+// checkDense reports a gap if the final log continues at offset found rather than at next.
 func (c *logCheck) checkDense(next, found history.Offset) {
 	if found > next {
 		c.add(Finding{Kind: Gap, Offsets: []history.Offset{next, found},
@@ -244,6 +249,10 @@ func (c *logCheck) checkAppends() {
 	}
 }
 
+// checkAckedRecord checks that the reference log has the record want, for which o was acknowledged.
+// A record that is at another offset is only inconsistent. A missing one is lost if the final log
+// extends beyond its offset, and unseen otherwise. If another record took its offset, that is
+// reported as well.
 func (c *logCheck) checkAckedRecord(o *history.Operation, want history.Record) {
 	actual, taken := c.valueAt(want.Offset)
 	if taken && actual == want.Value {
@@ -288,6 +297,8 @@ func (c *logCheck) checkReads() {
 	}
 }
 
+// checkRead compares the records of a non-empty read with the reference log, and with the high
+// watermark in the same response.
 func (c *logCheck) checkRead(o *history.Operation) {
 	next := c.slot(o.From) // the slot expected next
 	for i, r := range o.Records {
@@ -300,7 +311,7 @@ func (c *logCheck) checkRead(o *history.Operation) {
 		case ok && actual == r.Value:
 			next++
 			continue
-		case ok:
+		case ok: // the reference log has another value at this offset
 			next++
 			c.add(Finding{Kind: InconsistentOffsets, Offsets: []history.Offset{r.Offset}, Values: []history.Value{r.Value, actual},
 				Operations: append([]int{o.ID}, c.writerOf(r.Value)...),
@@ -310,6 +321,7 @@ func (c *logCheck) checkRead(o *history.Operation) {
 				Operations: append([]int{o.ID}, c.writerOf(r.Value)...),
 				Text:       fmt.Sprintf("%#x was read at %d, which is not in the final log", uint64(r.Value), r.Offset)})
 		}
+		// checkFinal has already checked the writers of the values in the reference log.
 		if _, inLog := c.slotOf[r.Value]; !inLog {
 			c.checkWriter(r, o)
 		}
@@ -323,6 +335,9 @@ func (c *logCheck) checkRead(o *history.Operation) {
 // checkReadOffset checks that the offset of a read's i-th record increases and skips no
 // slot from next on. It returns false if the rest of the read is not worth checking.
 func (c *logCheck) checkReadOffset(o *history.Operation, i, next int) bool {
+	// skip and back are the kinds to report for a skipped record and for an offset that does not
+	// increase. Jepsen has separate names for them at the start of a response and inside it
+	// ("Int").
 	at, skip, back := o.Records[i].Offset, IntPollSkip, IntNonmonotonicPoll
 	previous := o.From - 1
 	if i > 0 {
@@ -335,7 +350,8 @@ func (c *logCheck) checkReadOffset(o *history.Operation, i, next int) bool {
 			Text: fmt.Sprintf("a read from %d returned %d, want an offset above %d", o.From, at, previous)})
 		return false
 	}
-	// Records below the final start offset may have been deleted before the read.
+	// The read skipped the expected slot if it returned a higher offset. A slot below the final
+	// start offset is exempt, because it may have been deleted before the read.
 	if next < len(c.slots) && c.slots[next].Offset < at && (c.final == nil || c.slots[next].Offset >= c.final.Start) {
 		c.add(Finding{Kind: skip, Operations: []int{o.ID}, Offsets: []history.Offset{c.slots[next].Offset, at},
 			Values: []history.Value{c.slots[next].Value},
@@ -353,6 +369,7 @@ func (c *logCheck) checkSends() {
 		}
 		before := last[o.Client]
 		last[o.Client] = o
+		// Appends that overlap in time may land in either order.
 		if before == nil || before.Return >= o.Call {
 			continue
 		}

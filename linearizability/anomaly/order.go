@@ -37,12 +37,15 @@ type bounds struct {
 	lower, upper []bound // by slot; op is nil where there is none
 }
 
+// raiseLower records that a slot was appended no earlier than o's call. A slot beyond the last one
+// is ignored.
 func (b *bounds) raiseLower(slot int, o *history.Operation) {
 	if slot < len(b.lower) && (b.lower[slot].op == nil || o.Call > b.lower[slot].at) {
 		b.lower[slot] = bound{o.Call, o}
 	}
 }
 
+// reduceUpper records that a slot was appended no later than o's return. Slot -1 is ignored.
 func (b *bounds) reduceUpper(slot int, o *history.Operation) {
 	if slot >= 0 && (b.upper[slot].op == nil || o.Return < b.upper[slot].at) {
 		b.upper[slot] = bound{o.Return, o}
@@ -57,10 +60,12 @@ func (c *logCheck) checkOrder() {
 		switch {
 		case o.Kind == history.Append:
 			c.boundAppend(&b, o)
-		case o.Outcome != history.OK:
+		case o.Outcome != history.OK: // observed nothing
 		default:
+			// c.slot returns the first slot at or after an offset. The slot before the log start
+			// offset in a response was deleted, so it had been appended.
 			if reportsStart(o) {
-				b.reduceUpper(c.slot(o.Start)-1, o) // the deleted records existed
+				b.reduceUpper(c.slot(o.Start)-1, o)
 			}
 			if o.Kind == history.Read && !o.OutOfRange || o.Kind == history.ListEnd {
 				present, absent := c.observedSlots(o)
@@ -75,6 +80,9 @@ func (c *logCheck) checkOrder() {
 	c.compareBounds(&b)
 }
 
+// boundAppend bounds the slots that the append o wrote. Its call is always a lower bound. Its
+// return is an upper bound only if it was acknowledged with acks=all, at the offset where the
+// record is.
 func (c *logCheck) boundAppend(b *bounds, o *history.Operation) {
 	for i, v := range o.Values {
 		slot, ok := c.slotOf[v]
@@ -92,6 +100,7 @@ func (c *logCheck) boundAppend(b *bounds, o *history.Operation) {
 // the lowest that it shows not to exist, or the number of slots.
 func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 	present, absent = -1, len(c.slots)
+	// A high watermark gives the exact length of the log.
 	if o.End != history.NoOffset {
 		absent = c.slot(o.End)
 		present = absent - 1
@@ -99,6 +108,8 @@ func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 	if o.Kind == history.ListEnd {
 		return present, absent
 	}
+	// A read also shows that its last record exists, if the reference log has that offset. An empty
+	// read without a high watermark shows that nothing exists from its fetch offset on.
 	if n := len(o.Records); n > 0 {
 		seen := c.slot(o.Records[n-1].Offset)
 		if seen < len(c.slots) && c.slots[seen].Offset == o.Records[n-1].Offset {
@@ -113,7 +124,7 @@ func (c *logCheck) observedSlots(o *history.Operation) (present, absent int) {
 // compareBounds reports each slot whose upper bound is earlier than a lower bound of it or of an earlier
 // slot. An operation is reported at most once.
 func (c *logCheck) compareBounds(b *bounds) {
-	var low bound
+	var low bound // the greatest lower bound of the slots up to k, which belongs to lowSlot
 	lowSlot := 0
 	reported := make(map[*history.Operation]bool)
 	for k := range c.slots {
@@ -131,8 +142,9 @@ func (c *logCheck) compareBounds(b *bounds) {
 	}
 }
 
-// reportOrder reports that slot k existed by up.at, although low.op shows that lowSlot <= k
-// did not exist before the later time low.at.
+// reportOrder reports that slot k existed by up.at, although low.op shows that lowSlot <= k did not
+// exist before the later time low.at. If low.op is a read, it is stale. If it is an append, then
+// up.op is either a read that saw the future or an earlier append that got a higher offset.
 func (c *logCheck) reportOrder(low, up bound, lowSlot, k int) {
 	f := Finding{
 		Operations: []int{low.op.ID, up.op.ID},
@@ -183,6 +195,7 @@ func (b *bounds) extendToBatches(first []int) {
 // checkTorn looks for batches that are incomplete in the final log, and for reported end
 // offsets inside a batch.
 func (c *logCheck) checkTorn() {
+	// An acknowledged append needs no check here: checkAppends requires each of its records.
 	for _, o := range c.ops {
 		if o.Kind == history.Append && o.Outcome != history.Failed && !acked(o) {
 			c.checkContiguous(o)
@@ -193,6 +206,7 @@ func (c *logCheck) checkTorn() {
 		if o.Outcome != history.OK || o.Kind != history.Read && o.Kind != history.ListEnd || o.End == history.NoOffset {
 			continue
 		}
+		// The first slot at or after a high watermark must begin a batch.
 		if i := c.slot(o.End); i < len(c.slots) && first[i] != i {
 			c.add(Finding{Kind: TornAppend, Operations: append([]int{o.ID}, c.writerOf(c.slots[i].Value)...), Offsets: []history.Offset{o.End},
 				Text: fmt.Sprintf("end offset %d is inside the batch at %d", o.End, c.slots[first[i]].Offset)})
@@ -206,6 +220,8 @@ func (c *logCheck) checkContiguous(o *history.Operation) {
 	if c.final == nil {
 		return
 	}
+	// lowest is the append's first slot, and contiguous counts its records that are in consecutive
+	// slots from there.
 	contiguous, lowest := 0, len(c.slots)
 	for _, v := range o.Values {
 		at, ok := c.slotOf[v]

@@ -33,8 +33,8 @@ func reportsStart(o *history.Operation) bool {
 	return false
 }
 
-// deletion is the call or return of a DeleteRecords. After deletions.sort, offset and op
-// are those of the highest deletion up to that time.
+// deletion is the call or return of a DeleteRecords, which deletes the records below offset. After
+// deletions.sort, offset and op are those of the highest deletion up to that time.
 type deletion struct {
 	at     history.Time
 	offset history.Offset
@@ -54,7 +54,8 @@ func (s deletions) sort() {
 	}
 }
 
-// before returns the last entry before t, or the zero value.
+// before returns the highest deletion strictly before t. If there is none, it returns the zero
+// value, with offset 0 and a nil op. s must be sorted.
 func (s deletions) before(t history.Time) deletion {
 	if i := sort.Search(len(s), func(i int) bool { return s[i].at >= t }); i > 0 {
 		return s[i-1]
@@ -64,13 +65,17 @@ func (s deletions) before(t history.Time) deletion {
 
 // checkStart compares the log start offsets in responses with the deletions.
 func (c *logCheck) checkStart() {
+	// requested gives the upper bound, called ceiling below, and acknowledged the lower bound,
+	// floor.
 	var requested, acknowledged deletions
 	for _, o := range c.ops {
 		if o.Kind != history.DeleteRecords || o.Outcome == history.Failed {
 			continue
 		}
 		to := o.From
-		if to == history.NoOffset { // up to the high watermark, which the order check bounds
+		// A deletion up to the high watermark sets no upper bound here. checkOrder checks that the
+		// deleted records existed.
+		if to == history.NoOffset {
 			to = math.MaxInt64
 		}
 		requested = append(requested, deletion{o.Call, to, o})
@@ -85,12 +90,15 @@ func (c *logCheck) checkStart() {
 			continue
 		}
 		floor := acknowledged.before(o.Call)
+		// The ceiling uses o.Return+1, so that a deletion called at the instant of the return
+		// counts.
 		if reportsStart(o) {
 			c.checkStartBounds(o, o.Start, floor, requested.before(o.Return+1))
 		}
 		if o.Kind == history.Read {
 			c.checkReadStart(o, floor, requested.before(o.Return+1))
 		}
+		// A successful deletion must report a start offset at least as high as it requested.
 		if o.Kind == history.DeleteRecords && o.Start < o.From {
 			c.add(Finding{Kind: DeletedRead, Operations: []int{o.ID}, Offsets: []history.Offset{o.Start, o.From},
 				Text: fmt.Sprintf("records below %d were deleted, but the log start offset is %d", o.From, o.Start)})
@@ -101,7 +109,8 @@ func (c *logCheck) checkStart() {
 	}
 }
 
-// checkStartBounds checks the start offset that o reported, or the final log if o is nil.
+// checkStartBounds checks that a start offset is between floor and ceiling, and not beyond the end
+// of the final log. o is the operation that reported it, or nil if it is that of the final log.
 func (c *logCheck) checkStartBounds(o *history.Operation, start history.Offset, floor, ceiling deletion) {
 	f := Finding{Offsets: []history.Offset{start}}
 	if o != nil {

@@ -15,8 +15,8 @@ import (
 // register is a commit or a fetch of a committed offset. It is also the model's state, in
 // which only token and offset are set.
 type register struct {
-	id     int // history ID of the operation
-	commit bool
+	id     int  // history ID of the operation
+	commit bool // false for a fetch
 	token  history.Value
 	offset history.Offset
 }
@@ -58,7 +58,9 @@ func Committed(group string, p history.Partition, ops []*history.Operation, limi
 			}
 		}
 	}
-	cluster := make(map[history.Value]int) // by token, numbered in order of call
+	// cluster numbers the tokens from 1, in the call order of their commits. A lookup gives 0 for a
+	// token without a commit.
+	cluster := make(map[history.Value]int)
 	var all []porcupine.Operation
 	commits := make([]*history.Operation, 0, len(ops))
 	for _, o := range ops {
@@ -84,16 +86,20 @@ func Committed(group string, p history.Partition, ops []*history.Operation, limi
 			all = append(all, operation(o, register{o.ID, false, o.Token, o.Committed}, o.Return))
 		}
 	}
-	// Fetches without a matching commit sort into the first window. An empty result is
-	// legal only there, at the start, and an unknown token is illegal anywhere.
+	// Group the operations by cluster. The sort is stable and the commits were added first, so each
+	// commit precedes its fetches.
+	//
+	// Fetches without a matching commit sort into the first window. An empty result is legal only
+	// there, at the start, and an unknown token is illegal anywhere.
 	sort.SliceStable(all, func(i, j int) bool {
 		return cluster[all[i].Input.(register).token] < cluster[all[j].Input.(register).token]
 	})
 	return splitClusters(fmt.Sprintf("%s group %s", p, group), all, limits)
 }
 
-// splitClusters packs whole clusters into windows. A cluster that is too large for one is
-// split into windows that each repeat its commit.
+// splitClusters packs whole clusters into windows. all must be sorted by cluster, with each commit
+// before its fetches. A cluster that is too large for one window is split into windows that each
+// repeat its commit.
 func splitClusters(name string, all []porcupine.Operation, limits Limits) []*Window {
 	var windows []*Window
 	var current []porcupine.Operation
@@ -104,6 +110,7 @@ func splitClusters(name string, all []porcupine.Operation, limits Limits) []*Win
 		}
 	}
 	for len(all) > 0 {
+		// Take the next cluster, which ends before the next commit.
 		n := 1
 		for n < len(all) && !all[n].Input.(register).commit {
 			n++
@@ -113,6 +120,7 @@ func splitClusters(name string, all []porcupine.Operation, limits Limits) []*Win
 		if len(current)+len(next) > limits.Operations {
 			flush()
 		}
+		// A window needs room for the repeated commit and one fetch, or the loop would not advance.
 		for len(next) > max(2, limits.Operations) {
 			size := max(2, limits.Operations)
 			windows = append(windows, committedWindow(name, next[:size], limits))
@@ -158,6 +166,7 @@ func limitClusterConcurrency(ops []porcupine.Operation, limit int) (kept []porcu
 			written[r.token] = true
 		}
 	}
+	// A fetch of a token that no commit wrote is kept, because it is a real violation.
 	for _, o := range limited {
 		if t := o.Input.(register).token; keptTokens[t] || !written[t] {
 			kept = append(kept, o)

@@ -29,8 +29,13 @@ type deletableOp struct {
 	returned history.Time
 }
 
-// deletableModel returns the model of a deletableState. It applies a deletion only when a
-// fetch needs one, and always the earliest unused one, which constrains later steps least.
+// deletableModel returns the model of a deletableState. It extends committedModel, a register that
+// holds the offset and the unique token of the last commit. An offset deletion is a commit of token
+// 0 and NoOffset.
+//
+// Topic deletions are not operations of the model: deletions holds their call times, in ascending
+// order. The model applies one only when a fetch needs it, and always the earliest unused one,
+// which constrains later steps least.
 func deletableModel(deletions []history.Time) porcupine.Model {
 	m := committedModel()
 	registerStep := m.Step
@@ -44,8 +49,8 @@ func deletableModel(deletions []history.Time) porcupine.Model {
 			return false, now
 		}
 		ok, next := registerStep(now.register, l.register, nil)
-		// The fetch found no offset although the register has one. A topic deletion that was
-		// called before the fetch returned explains that.
+		// The fetch found no offset although the register has one. The next unused topic deletion
+		// explains that if it was called before the fetch returned.
 		if !ok && l.token == 0 && l.offset == history.NoOffset && now.deletionsApplied < len(deletions) && deletions[now.deletionsApplied] <= l.returned {
 			return true, deletableState{register{offset: history.NoOffset}, now.deletionsApplied + 1, deletions[now.deletionsApplied]}
 		}
@@ -83,6 +88,9 @@ func Forgotten(group string, p history.Partition, ops []*history.Operation, dele
 		if o.Kind == history.DeleteCommitted {
 			r.token, r.offset = 0, history.NoOffset
 		}
+		// Skip an operation that failed. Skip one of unknown outcome too, unless it is a write
+		// whose token some fetch returned after the write's call. For an offset deletion, that
+		// token is 0.
 		seen, ok := last[r.token]
 		if o.Outcome == history.Failed || unknown && (!write || !ok || seen < o.Call) {
 			continue
@@ -93,6 +101,7 @@ func Forgotten(group string, p history.Partition, ops []*history.Operation, dele
 		}
 		all = append(all, operation(o, deletableOp{r, ret}, ret))
 	}
+	// Only fetches may be dropped to limit concurrency.
 	w.history, w.Left = limitConcurrency(all, func(o porcupine.Operation) bool { return !o.Input.(deletableOp).commit }, limits.Concurrency)
 	w.Whole = w.Left == 0
 	for _, o := range w.history {
@@ -111,6 +120,8 @@ func AccusedFetch(ops []*history.Operation, w *Window) *history.Operation {
 		}
 	}
 	sort.SliceStable(fetches, func(i, j int) bool { return fetches[i].Return < fetches[j].Return })
+	// Once a prefix is illegal, so is every longer one, which allows a binary search. If no prefix
+	// is found illegal, the last fetch is blamed.
 	first := sort.Search(len(fetches), func(n int) bool { return w.offsetPrefix(fetches[n].Return).Check() == Illegal })
 	id := fetches[min(first, len(fetches)-1)].Input.(deletableOp).id
 	return ops[slices.IndexFunc(ops, func(o *history.Operation) bool { return o.ID == id })]

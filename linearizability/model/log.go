@@ -78,9 +78,11 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 		}
 		r.slotOf[rec.Value] = i
 	}
+	// A smaller map means that the final log has the same value twice.
 	if len(r.slotOf) != len(final.Records) {
 		return nil, fmt.Errorf("%w: %d values in %d records", ErrContradiction, len(r.slotOf), len(final.Records))
 	}
+	// Reads come first, because they set the deadlines of unacknowledged appends.
 	for _, o := range ops {
 		if o.Outcome == history.OK && (o.Kind == history.Read && !o.OutOfRange || o.Kind == history.ListEnd) {
 			r.addRead(o)
@@ -113,6 +115,7 @@ type resolver struct {
 	err       error                 // the first contradiction
 }
 
+// reject records a contradiction, unless there already is one.
 func (r *resolver) reject(what string) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%w: %s", ErrContradiction, what)
@@ -139,12 +142,12 @@ func (r *resolver) addRead(o *history.Operation) {
 			return
 		}
 		s.kind, s.to = lengthIs, r.length(o.End)
-	case o.Kind == history.ListEnd:
+	case o.Kind == history.ListEnd: // without a high watermark, it shows nothing
 		return
 	case len(o.Records) == 0:
 		s.kind, s.to = lengthAtMost, r.length(o.From)
 	default:
-		s.kind, s.to = lengthAtLeast, r.length(o.Next())
+		s.kind, s.to = lengthAtLeast, r.length(o.Next()) // Next is one past the last offset read
 	}
 	r.reads = append(r.reads, operation(o, s, o.Return))
 }
@@ -155,6 +158,7 @@ func (r *resolver) matchesFinal(o *history.Operation) bool {
 	slot := r.length(max(o.From, r.final.Start))
 	previous := o.From - 1
 	for _, rec := range o.Records {
+		// Offsets must increase, and stay below the high watermark if the response has one.
 		if rec.Offset <= previous || o.End != history.NoOffset && rec.Offset >= o.End {
 			return false
 		}
@@ -189,12 +193,16 @@ func (r *resolver) findDeadlines() {
 // addAppend adds one step for an atomic append, and otherwise one per record. An append
 // with no record in the final log adds none.
 func (r *resolver) addAppend(o *history.Operation, atomic bool) {
+	// A Weak append did not use acks=all, so its acknowledgement guarantees nothing.
 	acked := o.Outcome == history.OK && !o.Weak
 	var slots []int
 	for i, v := range o.Values {
 		slot, inLog := r.slotOf[v]
 		at := o.Base + history.Offset(i)
 		switch {
+		// The contradictions are, in order: a record of a failed append is in the log; an
+		// acknowledged record is at another offset; an acknowledged record is missing, although its
+		// offset was not deleted.
 		case inLog && o.Outcome == history.Failed,
 			inLog && acked && r.final.Records[slot].Offset != at,
 			!inLog && acked && at >= r.final.Start:
@@ -213,6 +221,7 @@ func (r *resolver) addAppend(o *history.Operation, atomic bool) {
 		}
 		return
 	}
+	// The records of an atomic append must be adjacent and in order.
 	first := slots[0]
 	for i, slot := range slots {
 		if slot != first+i {
@@ -220,6 +229,7 @@ func (r *resolver) addAppend(o *history.Operation, atomic bool) {
 			return
 		}
 	}
+	// They must also all be present, unless DeleteRecords may have removed the first ones.
 	truncatedByStart := first == 0 && r.final.Start > 0
 	if len(slots) != len(o.Values) && !truncatedByStart {
 		r.reject(o.String())
@@ -228,8 +238,8 @@ func (r *resolver) addAppend(o *history.Operation, atomic bool) {
 	r.addGrowth(o, first, first+len(slots), acked)
 }
 
-// addGrowth adds a step that fills the slots [from, to). An unacknowledged append must have
-// taken effect by the time its first slot was seen.
+// addGrowth adds a step that fills the slots [from, to). An acknowledged append must have taken
+// effect by its return, and any other by the time that a read saw its first slot.
 func (r *resolver) addGrowth(o *history.Operation, from, to int, acked bool) {
 	deadline := max(o.Call, r.firstSeen[from])
 	if acked {
@@ -260,6 +270,8 @@ func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 	sort.SliceStable(r.reads, func(i, j int) bool { return r.reads[i].Input.(logStep).to < r.reads[j].Input.(logStep).to })
 	var windows []*Window
 	reads := r.reads
+	// Each iteration takes r.appends[a:b], which grow the log from length first to length end, and
+	// reads[:n]. Without appends it runs once, for the reads of the empty log.
 	for a := 0; ; {
 		first := 0
 		if a < len(r.appends) {
@@ -267,7 +279,8 @@ func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 		} else if a > 0 {
 			break
 		}
-		// Take appends while they fit, together with the reads up to their end.
+		// Take appends while they fit in limits.Operations together with the reads up to their end.
+		// The first append is always taken.
 		b, end, n := a, first, 0
 		for b < len(r.appends) {
 			to := r.appends[b].Input.(logStep).to
@@ -280,6 +293,7 @@ func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 			end = to
 			b++
 		}
+		// Count the reads again: n may include those of an append that did not fit.
 		for n = 0; n < len(reads) && reads[n].Input.(logStep).to <= end; {
 			n++
 		}
@@ -298,8 +312,8 @@ func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 	return windows
 }
 
-// rangeWindows returns the window of one range of slots. If the reads do not fit, it
-// returns several windows with the same appends.
+// rangeWindows returns the window of the slots [first, end). If the reads do not fit, it returns
+// several windows with the same appends.
 func (r *resolver) rangeWindows(p history.Partition, first, end int, appends, reads []porcupine.Operation, limits Limits) []*Window {
 	var out []*Window
 	room := max(1, limits.Operations-len(appends))
@@ -311,6 +325,8 @@ func (r *resolver) rangeWindows(p history.Partition, first, end int, appends, re
 			model: logModel(first), maxSteps: limits.Steps,
 			history: append(append([]porcupine.Operation{}, appends...), kept...),
 		}
+		// Window.Check first tries this copy, whose call times lead the search to the order of the
+		// final log.
 		w.hinted = hint(w.history)
 		for _, o := range w.history {
 			w.IDs = append(w.IDs, o.Input.(logStep).id)

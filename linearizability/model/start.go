@@ -9,12 +9,13 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// startOp is an operation on the acknowledged log start offset. A deletion raises it to
-// offset. Any other operation shows that it is at most offset.
+// startOp is an operation on the model's state, the log start offset that acknowledged deletions
+// have set. A deletion raises it to offset. Any other operation shows only that it is at most
+// offset, because the response may also reflect a deletion that was never acknowledged.
 type startOp struct {
 	id     int // history ID, or -1 for the final log
 	offset history.Offset
-	raises bool
+	raises bool // the operation is a DeleteRecords
 }
 
 // startModel returns the model of a log start offset, which begins at 0 and never decreases.
@@ -39,9 +40,10 @@ func startModel() porcupine.Model {
 	}
 }
 
-// Start returns windows that check one partition's log start offset, ending with that of
-// the final log. Operations are split by call time. Each window starts at offset 0 and
-// ignores the deletions in earlier windows.
+// Start returns windows that check one partition's log start offset, ending with that of the final
+// log. Operations are split by call time. Each window starts at offset 0 and ignores the deletions
+// in earlier windows. That may hide a violation but cannot create one, since every step accepts a
+// lower start offset.
 func Start(p history.Partition, ops []*history.Operation, final *history.Log, limits Limits) []*Window {
 	var all []porcupine.Operation
 	for _, o := range ops {
@@ -54,6 +56,8 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 		case o.Kind == history.ListStart, o.Kind == history.Read && o.OutOfRange && o.Start != history.NoOffset:
 			all = append(all, operation(o, startOp{o.ID, o.Start, false}, o.Return))
 		case o.Kind == history.Read && !o.OutOfRange:
+			// A successful read shows that its fetch offset had not been deleted. The start offset
+			// in its response, if there is one, may be a tighter bound.
 			offset := o.From
 			if o.Start != history.NoOffset {
 				offset = min(offset, o.Start)
@@ -61,8 +65,10 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 			all = append(all, operation(o, startOp{o.ID, offset, false}, o.Return))
 		}
 	}
+	// Deletions are never dropped to limit concurrency.
 	all, dropped := limitConcurrency(all, func(o porcupine.Operation) bool { return !o.Input.(startOp).raises }, limits.Concurrency)
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Call < all[j].Call })
+	// The final log's start offset counts as a read that follows all other operations.
 	all = append(all, porcupine.Operation{Input: startOp{id: -1, offset: final.Start}, Call: int64(never) - 1, Return: int64(never), Metadata: "the final log"})
 	var windows []*Window
 	for first := 0; first < len(all); first += limits.Operations {
@@ -72,7 +78,7 @@ func Start(p history.Partition, ops []*history.Operation, final *history.Log, li
 			model: startModel(), history: part, maxSteps: limits.Steps,
 		}
 		if first == 0 {
-			w.Left = dropped
+			w.Left = dropped // only once, because callers sum it over the windows
 		}
 		for _, o := range part {
 			if id := o.Input.(startOp).id; id >= 0 {

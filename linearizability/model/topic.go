@@ -18,9 +18,9 @@ type topicState history.Value
 type topicOp struct {
 	id      int // history ID of the operation
 	kind    history.Kind
-	token   history.Value
-	existed bool
-	acked   bool // the outcome is OK, so existed is valid
+	token   history.Value // the config value that was written, or that GetConfig returned
+	existed bool          // according to the response, the topic existed before the operation
+	acked   bool          // the outcome is OK, so existed is valid
 }
 
 // topicModel returns the model of one topic name. Every CreateTopic and SetConfig writes a
@@ -43,6 +43,7 @@ func topicModel() porcupine.Model {
 			case c.kind == history.DeleteTopic:
 				return true, topicState(0)
 			}
+			// CreateTopic of an existing topic and SetConfig of a missing one change nothing.
 			return true, now
 		},
 		DescribeOperation: func(input, _ any) string {
@@ -55,17 +56,17 @@ func topicModel() porcupine.Model {
 }
 
 // Topic returns one window with all operations on one topic name. ops must be in order of
-// completion. An operation of unknown outcome may take effect at any time after its call,
-// or never.
+// completion. An operation of unknown outcome may take effect at any time after its call, or never.
 //
-// A GetConfig served from one node's metadata may be stale, but no staler than that node's
-// earlier responses to any client, since its metadata only advances. The call time of such
-// a read is therefore moved back to the latest of theirs.
+// A GetConfig served from one node's metadata may be stale, but no staler than that node's earlier
+// responses to any client, since its metadata only advances. The call time of such a read is
+// therefore moved back to the latest call time, itself adjusted, of those earlier operations.
 func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 	w := &Window{Name: "topic " + name, Whole: true, model: topicModel(), maxSteps: limits.Steps}
 	since := make([]history.Time, len(ops)) // earliest possible linearization point of each operation
 	for i, o := range ops {
 		since[i] = o.Call
+		// A failed operation, and a read without a response, constrain nothing.
 		if o.Outcome == history.Failed || o.Outcome == history.Unknown && o.Kind == history.GetConfig {
 			continue
 		}
@@ -75,6 +76,9 @@ func Topic(name string, ops []*history.Operation, limits Limits) *Window {
 			ret = history.Never
 		}
 		op := operation(o, c, ret)
+		// Unless Via is AsOfNow, the read was served from the local metadata of node o.Via. It
+		// reflects at least the state behind each response that this node gave before the read was
+		// called. Without such a response, it may reflect any earlier state.
 		if c.acked && o.Kind == history.GetConfig && o.Via != history.AsOfNow {
 			since[i] = 0
 			for j, b := range ops[:i] {
@@ -100,6 +104,8 @@ func Accused(ops []*history.Operation, w *Window) *history.Operation {
 		}
 	}
 	sort.SliceStable(acked, func(i, j int) bool { return acked[i].Return < acked[j].Return })
+	// Once a prefix is illegal, so is every longer one, which allows a binary search. If no prefix
+	// is found illegal, the last operation is blamed.
 	first := sort.Search(len(acked), func(n int) bool { return w.topicPrefix(acked[n].Return).Check() == Illegal })
 	id := acked[min(first, len(acked)-1)].Input.(topicOp).id
 	return ops[slices.IndexFunc(ops, func(o *history.Operation) bool { return o.ID == id })]

@@ -47,21 +47,25 @@ const (
 // String returns "legal", "illegal" or "unknown".
 func (v Verdict) String() string { return [...]string{"legal", "illegal", "unknown"}[v] }
 
-// Window is a part of a history that can be checked on its own: if the history is
-// linearizable, so is the window. The converse holds only if Whole is set.
+// Window is a part of a history that can be checked on its own: if the history is linearizable, so
+// is the window. The converse holds only if Whole is set. A window concerns one object: a log, a
+// log start offset, a committed offset or a topic.
 type Window struct {
-	Name     string
-	IDs      []int // history IDs of the operations in the window
-	Left     int   // number of operations dropped to limit concurrency
-	Whole    bool  // the window holds every operation on its object
-	model    porcupine.Model
-	history  []porcupine.Operation
-	hinted   []porcupine.Operation // history with intervals narrowed by hint, or nil
-	maxSteps int
+	Name    string
+	IDs     []int // Operation.ID of each operation, in the order of the history field
+	Left    int   // number of operations dropped to limit concurrency
+	Whole   bool  // the window holds every operation on its object
+	model   porcupine.Model
+	history []porcupine.Operation
+	// hinted is a reordered copy of history whose calls are delayed, so that the search tries the
+	// order of the final log first. Only the windows of Log have one, so its inputs are logSteps.
+	hinted   []porcupine.Operation
+	maxSteps int // Limits.Steps
 }
 
-// Check searches for a linearization of the window. It first tries the narrowed intervals, which
-// is faster but can only prove the window legal.
+// Check searches for a linearization of the window. It first searches hinted, which is faster. The
+// delayed calls rule out some legal orders, so a failure there proves nothing, and the search is
+// repeated with the real times.
 func (w *Window) Check() Verdict {
 	if m, _ := bounded(w.model, w.maxSteps); w.hinted != nil && porcupine.CheckOperations(m, w.hinted) {
 		return Legal
@@ -76,13 +80,14 @@ func (w *Window) Check() Verdict {
 	return Illegal
 }
 
-// Order returns the operation IDs of the longest linearization found, which is complete if
-// the window is legal. It returns nil if the window contains a synthetic operation, as the
-// last window of Start does.
+// Order returns the operation IDs of the longest linearization found, which is complete if the
+// window is legal. It returns nil if the window is empty or has an operation without an ID. The
+// last window of Start has one: the read of the final log's start offset, which no client called.
 func (w *Window) Order() []int {
 	if len(w.IDs) != len(w.history) || len(w.IDs) == 0 {
 		return nil
 	}
+	// As in Check, use the result for hinted only if it orders every operation.
 	if order := w.longest(w.hinted); len(order) == len(w.IDs) {
 		for i, index := range order {
 			order[i] = w.hinted[index].Input.(logStep).id
@@ -103,7 +108,9 @@ func (w *Window) longest(history []porcupine.Operation) (longest []int) {
 	}
 	m, _ := bounded(w.model, w.maxSteps)
 	_, info := porcupine.CheckOperationsVerbose(m, history, 0)
-	for _, order := range info.PartialLinearizations()[0] { // unordered, so break ties
+	// The models do not partition a history, so index 0 has all results. They come in no fixed
+	// order, so ties are broken to keep the choice deterministic.
+	for _, order := range info.PartialLinearizations()[0] {
 		if len(order) > len(longest) || len(order) == len(longest) && slices.Compare(order, longest) < 0 {
 			longest = order
 		}
@@ -123,8 +130,9 @@ func (w *Window) Visualize(out io.Writer) error {
 	return nil
 }
 
-// bounded returns a copy of m that rejects every step after the first limit steps, and a
-// flag that is set when that happens.
+// bounded returns a copy of m that rejects every step after the first limit steps, and a flag that
+// is set when that happens. The search then fails quickly. The copy counts steps, so it serves only
+// one search.
 func bounded(m porcupine.Model, limit int) (porcupine.Model, *bool) {
 	exceeded, steps, inner := new(bool), 0, m.Step
 	m.Step = func(state, input, output any) (bool, any) {
