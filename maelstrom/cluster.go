@@ -18,7 +18,7 @@ import (
 type cluster struct {
 	self  member
 	nodes []member      // sorted by id
-	slack time.Duration // added to timeouts on a slow network
+	slack time.Duration // added to timeouts to allow for network delay: slackPerLatency times Config.Latency
 }
 
 // member is one node, with its Maelstrom name and its broker id.
@@ -116,10 +116,12 @@ func (c cluster) brokerConfig(clusterID string) (broker.Config, error) {
 		{Name: "replica.lag.time.max.ms", Value: strconv.FormatInt(timeout.Milliseconds(), 10)},
 		{Name: "group.initial.rebalance.delay.ms", Value: "0"}, // each group has one member
 	})
+	// A single node has no peers, so it needs none of the addresses and timeouts below.
 	if err != nil || c.singleNode() {
 		return cfg, err
 	}
 	cfg.Partition.MaxLag = timeout
+	// The election timeout is extended by half of the slack, converted to ticks.
 	cfg.Quorum.ElectionTicks = electionTicks + int(c.slack/2/cfg.Quorum.Tick)
 	cfg.Membership.ShutdownTimeout = shutdownTimeout
 	cfg.Host, cfg.Port = c.self.name, clientPort

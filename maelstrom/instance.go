@@ -19,11 +19,11 @@ const maxOpenFiles = 512
 
 // instance is a broker that runs in this process, without sockets.
 type instance struct {
-	host  *host.Host
+	host  *host.Host // runs the broker's event loop and disk I/O
 	dir   *host.Directory
 	files *vfs.Cache
 	peers *peerNetwork // nil for a single node
-	nodes requester
+	nodes requester    // sends Kafka requests to any node of the cluster, including this one
 }
 
 // start starts a broker. It sends messages to other nodes with send, which must not block.
@@ -32,6 +32,8 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 	if err != nil {
 		return nil, err
 	}
+	// No cluster id is required. The directory keeps the one that it has, and a new one gets
+	// c.id().
 	dir, err := host.OpenDirectory(root, c.self.id, "", c.id())
 	if err != nil {
 		return nil, err
@@ -46,6 +48,7 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 	if !cfg.Sync {
 		files = unsynced{files}
 	}
+	// The holder has the log store on which the broker's storage jobs run.
 	holder := job.NewHolder(files, storage.DefaultConfig())
 	local := newLocalClient(c.self.name)
 	i := &instance{dir: dir, files: cache, nodes: local}
@@ -53,6 +56,8 @@ func start(cfg Config, c cluster, send func(to string, f mesh.Frame), logger *sl
 		Run:     func(jobs []job.Job) []job.Result { return job.Run(holder, jobs) },
 		Readers: 2, Network: local, Logger: logger,
 	}
+	// In a cluster, the peer network carries all requests and responses, and passes those of this
+	// node to local.
 	if !c.singleNode() {
 		i.peers = newPeerNetwork(c, dir.ClusterID, local, send, logger)
 		i.nodes, hostConfig.Network, hostConfig.Peers = i.peers, i.peers, i.peers

@@ -38,8 +38,8 @@ type requester interface {
 type service struct {
 	nodes          requester
 	self           metadata.NodeID
-	acks           int16
-	slack          time.Duration // see cluster.slack
+	acks           int16         // of Produce requests
+	slack          time.Duration // added to timeouts to allow for network delay
 	attemptTimeout time.Duration
 	producers      producerPool
 	group          string   // this node's consumer group
@@ -66,7 +66,9 @@ const (
 // names to 249 bytes, and hex encoding doubles the length.
 const hashedKeyBytes = 120
 
-// topicOf returns a key's topic name. Different keys get different names.
+// topicOf returns a key's topic name. A long key is hashed, and one with characters other than
+// letters, digits and '-' is hex-encoded. Each form has its own prefix, so different keys get
+// different names.
 func topicOf(key string) string {
 	if len(key) >= hashedKeyBytes {
 		sum := sha256.Sum256([]byte(key))

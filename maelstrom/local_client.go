@@ -34,8 +34,8 @@ type localClient struct {
 	post func(...broker.Event)
 
 	mu      sync.Mutex
-	next    uint64
-	waiting map[uint64]chan wire.Response
+	next    uint64                        // number of the next request, which is also its correlation id
+	waiting map[uint64]chan wire.Response // pending requests, by number
 }
 
 func newLocalClient(name string) *localClient {
@@ -85,6 +85,8 @@ func (l *localClient) request(ctx context.Context, _ metadata.NodeID, req kmsg.R
 		l.mu.Unlock()
 	}()
 
+	// Encode the request and decode it as the broker's listener would. A rejection is a response
+	// that the decoder gives itself, without passing the request to the broker.
 	decoded, rejection, err := wire.Decode(requestFrame(int32(seq), req)[framePrefix:], maxDecompressed)
 	switch {
 	case err != nil:
@@ -93,6 +95,7 @@ func (l *localClient) request(ctx context.Context, _ metadata.NodeID, req kmsg.R
 		return decodeResponse(req, int32(seq), *rejection)
 	}
 	decoded.SetContext(wire.RequestContext{Listener: "PLAINTEXT", ClientHost: l.name})
+	// The broker passes the Caller back to Reply, which finds the waiting channel by its Seq.
 	l.post(broker.Request{Caller: wire.Caller{Conn: localConn, Seq: seq}, Request: decoded, Host: l.name, Port: clientPort})
 	select {
 	case resp := <-responses:
@@ -119,6 +122,7 @@ func requestFrame(correlation int32, req kmsg.Request) []byte {
 
 // decodeResponse encodes the broker's response and decodes it as a client would.
 func decodeResponse(req kmsg.Request, correlation int32, resp wire.Response) (kmsg.Response, error) {
+	// The broker sends no body when it closes the connection instead of responding.
 	if resp.Body == nil {
 		return nil, fmt.Errorf("%w: the connection was closed", errNoResponse)
 	}
@@ -143,6 +147,7 @@ func decodeResponseFrame(req kmsg.Request, correlation int32, frame []byte) (kms
 	}
 	decoded := req.ResponseKind()
 	body := frame[responseHeader:]
+	// A flexible response header ends with tagged fields, except that of ApiVersions (KIP-511).
 	if decoded.IsFlexible() && decoded.Key() != kmsg.ApiVersions.Int16() {
 		body = body[1:] // the header's empty tagged fields
 	}

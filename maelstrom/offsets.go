@@ -44,8 +44,9 @@ func mergeMax(known, offsets map[string]int64) {
 	}
 }
 
-// commit durably records the last processed offset of each key. An error matches
-// errUnknown, since a failed attempt may still take effect.
+// commit durably records the last processed offset of each key, which it converts to Kafka's
+// convention by adding 1. It retries until ctx ends. An error matches errUnknown, since a failed
+// attempt may still take effect.
 func (s *service) commit(ctx context.Context, offsets map[string]int64) error {
 	next := map[string]int64{}
 	for key, offset := range offsets {
@@ -72,8 +73,9 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	// On a slow network, let the attempt outlive the client's deadline. Cancelling it would
-	// force another join, which takes longer than the next client waits.
+	// On a slow network, let the attempt outlive the client's deadline by twice s.slack, the
+	// allowance for network delay. Cancelling it would force another join, which takes longer than
+	// the next client waits.
 	if deadline, ok := ctx.Deadline(); ok && s.slack > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.slack))
@@ -92,16 +94,18 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 		return nil
 	}
 	if err := s.commitAs(ctx, p.membership, higher); err != nil {
-		p.membership = nil
+		p.membership = nil // the next attempt rejoins, which fences this commit
 		return err
 	}
 	mergeMax(p.membership.committed, higher)
 	return nil
 }
 
+// commitAs sends one OffsetCommit as the group member m.
 func (s *service) commitAs(ctx context.Context, m *membership, offsets map[string]int64) error {
 	topics := slices.Sorted(maps.Keys(offsets))
-	// Create any missing topic, because the coordinator rejects offsets for unknown topics.
+	// The coordinator rejects offsets for unknown topics. leaders is called because it creates any
+	// missing topic.
 	if _, err := s.leaders(ctx, topics); err != nil {
 		return err
 	}
@@ -128,8 +132,9 @@ func (s *service) commitAs(ctx context.Context, m *membership, offsets map[strin
 	return nil
 }
 
-// join makes this process the only member of the node's group, fencing any earlier one, and
-// loads the group's offsets.
+// join makes this process the only member of the node's group, and loads the group's offsets. It
+// joins as a static member whose instance id is the group's name, so the coordinator fences the
+// previous member with that id.
 func (s *service) join(ctx context.Context) (*membership, error) {
 	coordinators, err := s.coordinators(ctx, []string{s.group})
 	if err != nil {
@@ -138,6 +143,7 @@ func (s *service) join(ctx context.Context) (*membership, error) {
 	m := &membership{coordinator: coordinators[s.group]}
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Group, req.InstanceID, req.ProtocolType = s.group, &s.group, "maelstrom"
+	// The node sends no heartbeats, so the session timeout is long.
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32((30 * time.Minute).Milliseconds()), int32(s.attemptTimeout.Milliseconds())
 	protocol := kmsg.NewJoinGroupRequestProtocol()
 	protocol.Name = "alone"
@@ -165,8 +171,9 @@ func (s *service) join(ctx context.Context) (*membership, error) {
 	return m, err
 }
 
-// list returns the committed offsets of the keys that have one. It reflects every commit
-// that any node acknowledged before the call. An error matches errUnavailable.
+// list returns the last processed offset of each key that has a commit, which is one below Kafka's
+// committed offset. It reflects every commit that any node acknowledged before the call. An error
+// matches errUnavailable.
 func (s *service) list(ctx context.Context, keys []string) (map[string]int64, error) {
 	topics := make([]string, len(keys))
 	for i, key := range keys {
@@ -189,6 +196,8 @@ func (s *service) list(ctx context.Context, keys []string) (map[string]int64, er
 	}
 }
 
+// listOnce makes one attempt to fetch each topic's greatest committed offset in the groups of all
+// nodes.
 func (s *service) listOnce(ctx context.Context, topics []string) (map[string]int64, error) {
 	coordinators, err := s.coordinators(ctx, s.groups)
 	if err != nil {

@@ -80,6 +80,8 @@ func (o *outbox) close() {
 	<-o.ended
 }
 
+// write runs in the writer goroutine. It copies queued lines to out, except the expired ones, until
+// the outbox is closed and empty or a write fails.
 func (o *outbox) write(out io.Writer) error {
 	for {
 		lines := o.take()

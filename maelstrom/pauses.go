@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// pauseDetector detects that the process was suspended. A request read just after a pause
-// may have waited in the pipe throughout, so its client may have given up.
+// pauseDetector detects that the process was suspended. A request read just after a pause may have
+// waited in the pipe throughout, so its client may have given up. A goroutine ticks regularly, and
+// a long gap between ticks is a pause.
 type pauseDetector struct {
 	mu      sync.Mutex
 	ticked  time.Time // the latest tick
@@ -47,15 +48,15 @@ func (p *pauseDetector) tick(now time.Time) {
 	p.ticked = now
 }
 
-// arrival returns the earliest time at which a message that was just read may have been
-// sent.
+// arrival returns the earliest time at which a message that was just read may have been sent: the
+// start of a recent pause, or now if there was none.
 func (p *pauseDetector) arrival(now time.Time) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case !p.ticked.IsZero() && now.Sub(p.ticked) > minPause:
+	case !p.ticked.IsZero() && now.Sub(p.ticked) > minPause: // a pause has ended, but no tick has seen it yet
 		return p.ticked
-	case !p.resumed.IsZero() && now.Sub(p.resumed) < backlogTime:
+	case !p.resumed.IsZero() && now.Sub(p.resumed) < backlogTime: // still reading the backlog of a pause
 		return p.stopped
 	}
 	return now

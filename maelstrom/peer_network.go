@@ -36,20 +36,20 @@ const (
 // mu guards all connection state, and nothing blocks while holding it: messages go to the
 // outbox, events go to the broker's inbox, and writeResponses releases it to read files.
 type peerNetwork struct {
-	self   wire.PeerHello
+	self   wire.PeerHello // this node's identity in the inter-broker handshake
 	others []member
 	start  time.Time // the time of clock.Instant 0
 	log    *slog.Logger
-	post   func(...broker.Event)
-	local  *localClient // for requests to this node's broker
+	post   func(...broker.Event) // delivers events to the broker; set by Open
+	local  *localClient          // for requests to this node's broker
 
 	mu         sync.Mutex
 	dialAt     time.Time // no connection is opened earlier
 	mesh       *mesh.Mesh
-	links      []*peerLink // outbound inter-broker links
-	remotes    map[metadata.NodeID]*remoteClient
-	server     *transport.Server
-	conns      map[uint64]*serverConn // inbound connections, by id
+	links      []*peerLink                       // outbound inter-broker links
+	remotes    map[metadata.NodeID]*remoteClient // outbound connections for forwarded client requests
+	server     *transport.Server                 // admission control of the inbound connections
+	conns      map[uint64]*serverConn            // inbound connections, by id
 	lastConnID uint64
 	writable   []*serverConn // have responses for writeResponses
 	changed    sync.Cond     // signals a change of writable or closed
@@ -70,8 +70,10 @@ func newPeerNetwork(c cluster, clusterID string, local *localClient, send func(t
 		server:  newServer(), conns: map[uint64]*serverConn{}, start: time.Now(), lastConnID: localConn, stop: make(chan struct{}),
 	}
 	n.changed.L = &n.mu
+	// The incarnation is a random id of this process, by which peers recognize a restart.
 	rand.Read(n.self.Incarnation[:]) // never fails
 	cfg := mesh.DefaultConfig()
+	// Extend the mesh's timeouts by the allowance for network delay.
 	cfg.OpenTime, cfg.SilentTime, cfg.GapTime = cfg.OpenTime+c.slack, cfg.SilentTime+c.slack, cfg.GapTime+c.slack
 	n.mesh = mesh.New(cfg, hex.EncodeToString(n.self.Incarnation[:]), send, n.accept)
 	for _, m := range n.others {
@@ -110,6 +112,8 @@ func (n *peerNetwork) receive(from string, f mesh.Frame) {
 	n.mesh.Receive(time.Now(), from, f)
 }
 
+// tick closes the connections that have timed out. From dialAt on, it also lets the outbound links
+// and clients dial.
 func (n *peerNetwork) tick(now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

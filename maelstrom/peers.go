@@ -27,7 +27,8 @@ type peerLink struct {
 	conn    *mesh.Conn // nil while disconnected
 }
 
-// SetPeers implements broker.Peers.
+// SetPeers implements broker.Peers. It closes the links to peers that are no longer listed, and
+// adds one link of each kind for every new peer. The links dial later, in tick.
 func (n *peerNetwork) SetPeers(list []wire.Peer) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -57,7 +58,9 @@ func (n *peerNetwork) find(to metadata.NodeID, kind wire.Link) *peerLink {
 	return nil
 }
 
-// Call implements broker.Peers.
+// Call implements broker.Peers. It sends req on the peer's link for that kind of request. If the
+// link is unknown, down or full, the broker gets a failed PeerReply at once, unless the request is
+// one-way and so expects no reply.
 func (n *peerNetwork) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -93,7 +96,7 @@ func (l *peerLink) Opened() {
 	l.write()
 }
 
-// Received implements mesh.Handler.
+// Received implements mesh.Handler. It posts each complete response to the broker.
 func (l *peerLink) Received(p []byte) {
 	l.state.Feed(p)
 	for {
@@ -102,6 +105,8 @@ func (l *peerLink) Received(p []byte) {
 			l.network.log.Error("invalid response from peer", l.attrs(err)...)
 			l.Closed(err)
 		}
+		// Either the link needs more input or it was just closed. A completed handshake may have
+		// released queued requests.
 		if reply == nil {
 			l.write()
 			return
@@ -110,13 +115,15 @@ func (l *peerLink) Received(p []byte) {
 	}
 }
 
-// Closed implements mesh.Handler. It also closes the connection from this side.
+// Closed implements mesh.Handler, and is also called to close the connection from this side. It
+// fails the outstanding calls and schedules the next dial.
 func (l *peerLink) Closed(err error) {
 	l.network.log.Debug("disconnected from peer", l.attrs(err)...)
 	if l.conn != nil {
 		l.conn.Close()
 		l.conn = nil
 	}
+	// The last argument tells the link that the peer's process has ended.
 	for _, ev := range l.state.Disconnect(l.network.now(), err, errors.Is(err, mesh.ErrReset)) {
 		l.network.post(ev)
 	}

@@ -23,7 +23,7 @@ const acksAll = -1
 type producer struct {
 	id    record.ProducerID
 	epoch record.ProducerEpoch
-	next  map[string]record.Sequence // by topic
+	next  map[string]record.Sequence // the sequence number of the next batch, by topic
 }
 
 // producerPool holds the idle producers.
@@ -98,11 +98,15 @@ func (s *service) produceAs(ctx context.Context, p *producer, topic string, key,
 		case errors.Is(err, errUnknown):
 			indeterminate = err
 		}
+		// Resending the same batch is safe, because the broker discards a duplicate. A sequence
+		// error counts as an unknown outcome, but no retry can resolve it.
 		if errors.Is(err, errUnavailable) || errors.Is(err, errUnknown) && !isSequenceError(err) {
 			if backOff(ctx) {
 				continue
 			}
 		}
+		// Give up. If any attempt may have appended the batch, report that rather than a later
+		// definite error, and discard p, whose next sequence number is unknown.
 		if indeterminate != nil {
 			return 0, indeterminate
 		}

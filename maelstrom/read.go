@@ -24,7 +24,7 @@ const (
 // topicRead is the progress of a poll in one topic.
 type topicRead struct {
 	from    int64 // the offset that the client requested
-	next    int64
+	next    int64 // the offset of the next fetch
 	end     int64 // the high watermark of the first response, or -1 before it
 	entries []protocol.Entry
 }
@@ -62,6 +62,8 @@ func (s *service) readSome(ctx context.Context, unread map[string]*topicRead, fo
 	for topic, leader := range leaders {
 		topicsByLeader[leader] = append(topicsByLeader[leader], topic)
 	}
+	// This is the reason for a lack of progress unless a fetch reports another. The caller
+	// disregards err if there was progress.
 	err = fmt.Errorf("%w: %d topics have no leader", errUnavailable, len(unread)-len(leaders))
 	var fetches sync.WaitGroup
 	var mu sync.Mutex // guards progress, ended and err; the fetches share no topics
@@ -134,6 +136,7 @@ func (r *topicRead) addResponse(p kmsg.FetchResponseTopicPartition) (advanced, d
 	default:
 		return false, false, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
+	// Only the first high watermark is the goal, so that concurrent sends cannot prolong the poll.
 	if r.end < 0 {
 		r.end = p.HighWatermark
 	}
@@ -151,6 +154,8 @@ func (r *topicRead) addResponse(p kmsg.FetchResponseTopicPartition) (advanced, d
 	return r.next > before, r.next >= r.end, nil
 }
 
+// addBatch advances next past a batch and collects its records. It skips control batches, and
+// records below the requested offset, which the first batch may have.
 func (r *topicRead) addBatch(b record.Batch) error {
 	r.next = max(r.next, int64(b.NextOffset()))
 	if b.Control() {

@@ -15,15 +15,16 @@ import (
 // maxFrame is the largest response from another node, in bytes.
 const maxFrame = 64 << 20
 
-// remoteClient is a Kafka client connection to another node's broker.
+// remoteClient is a Kafka client connection to another node's broker, which all requests that this
+// node forwards there share. network.mu guards it, and is held when its methods are called.
 type remoteClient struct {
 	network *peerNetwork
 	to      member
 
 	conn            *mesh.Conn // nil while disconnected
-	open            bool
-	dialAt          time.Time // earliest time to reconnect
-	in              []byte
+	open            bool       // the other node has accepted conn
+	dialAt          time.Time  // earliest time to reconnect
+	in              []byte     // received bytes that do not form a complete response yet
 	lastCorrelation int32
 	waiting         map[int32]chan []byte // by correlation id; buffered, and closed on disconnect
 }
@@ -72,7 +73,8 @@ func (rc *remoteClient) tick(now time.Time) {
 // Opened implements mesh.Handler.
 func (rc *remoteClient) Opened() { rc.open = true }
 
-// Received implements mesh.Handler.
+// Received implements mesh.Handler. It passes each complete response to the request with its
+// correlation id, and drops it if that request has timed out.
 func (rc *remoteClient) Received(p []byte) {
 	rc.in = append(rc.in, p...)
 	for len(rc.in) >= wire.PrefixSize {

@@ -45,7 +45,7 @@ type server struct {
 	logger *slog.Logger
 	node   *jepsen.Node
 	out    *outbox
-	pauses pauseDetector
+	pauses pauseDetector // estimates how long a request waited while the process was suspended
 	failed chan error    // receives a failure of the broker or of standard output
 	stop   chan struct{} // closed when serve returns
 
@@ -69,9 +69,12 @@ func Serve(cfg Config, in io.Reader, out io.Writer, logger *slog.Logger) error {
 	return serve(cfg, acksAll, in, out, logger)
 }
 
+// serve implements Serve. s.read filters the input and passes client requests to the library
+// through a pipe. The library's output and the node's own both go through s.out.
 func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Logger) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	// failed has room for each of its three senders: the outbox, init and the broker.
 	s := &server{cfg: cfg, acks: acks, logger: logger, node: jepsen.NewNode(), failed: make(chan error, 3), stop: make(chan struct{}), ctx: ctx}
 	s.out = newOutbox(out, func(err error) { s.failed <- err })
 	go s.pauses.run(s.stop)
@@ -92,6 +95,7 @@ func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Log
 	}()
 	select {
 	case err := <-ended:
+		// Wait for the other of the two goroutines, then stop the broker and flush the output.
 		err = errors.Join(err, <-ended, s.stopBroker())
 		s.oversized.Wait()
 		s.out.close()
@@ -153,6 +157,7 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 			state.broker.receive(m.Src, f)
 		case do == nil && h.Type != protocol.Init:
 			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", h.Type))
+		// The library cannot read such a line, so call the handler directly.
 		case len(line) > maxLine:
 			s.oversized.Go(func() { _ = s.handle(m, do) })
 		default:
@@ -240,8 +245,10 @@ type handler func(ctx context.Context, s *service, body json.RawMessage) (any, e
 // handlers maps each request type to its handler.
 var handlers = map[string]handler{protocol.Send: send, protocol.Poll: poll, protocol.Commit: commit, protocol.List: list}
 
-// handle executes a request and responds, unless the response would be late.
+// handle executes a request and responds, unless the response would be late. It always returns nil,
+// because the library would answer an error with a response that has no deadline.
 func (s *server) handle(m jepsen.Message, do handler) error {
+	// If the process was just suspended, the request counts as having arrived before that.
 	arrived := s.pauses.arrival(time.Now())
 	ctx, cancel := context.WithDeadline(s.ctx, arrived.Add(requestTimeout))
 	defer cancel()

@@ -15,7 +15,9 @@ import (
 // This file handles inbound mesh connections: inter-broker links, and client requests that other
 // nodes forward. It posts their requests to the broker and sends its responses.
 
-// serverConn connects an inbound mesh connection to its state machine.
+// serverConn connects an inbound mesh connection to its state machine, which splits the bytes into
+// requests, applies admission control and queues the responses. network.mu is held when its methods
+// are called.
 type serverConn struct {
 	network *peerNetwork
 	id      uint64
@@ -35,6 +37,7 @@ func newServer() *transport.Server {
 // may be sent in any order, because independent clients share the connection.
 func (n *peerNetwork) accept(conn *mesh.Conn) mesh.Handler {
 	e := transport.Endpoint{Self: &n.self, Host: n.local.name, Port: peerPort, RemoteHost: conn.Peer}
+	// A nil Self makes this a client connection, without the inter-broker handshake.
 	if conn.Kind == kindClient {
 		e.Self, e.Port, e.Unordered = nil, clientPort, true
 	}
@@ -52,7 +55,8 @@ func (n *peerNetwork) accept(conn *mesh.Conn) mesh.Handler {
 // Opened implements mesh.Handler.
 func (s *serverConn) Opened() {}
 
-// Closed implements mesh.Handler.
+// Closed implements mesh.Handler. Closing frees request memory, for which other connections may be
+// waiting.
 func (s *serverConn) Closed(err error) {
 	s.close(err)
 	s.network.resume()
@@ -69,6 +73,8 @@ func (s *serverConn) Received(p []byte) {
 	s.network.resume()
 }
 
+// close closes the mesh connection and its state machine. It may be called repeatedly: state.Close
+// reports true only once, so the broker is told only once.
 func (s *serverConn) close(cause error) {
 	if s.conn.Close(); s.state != nil && s.state.Close() {
 		s.network.log.Debug("connection closed", slog.String("address", s.conn.Peer), slog.Any("err", cause))
@@ -95,6 +101,7 @@ func (s *serverConn) read() {
 	}
 }
 
+// scheduleWrite queues the connection for writeResponses if it has a response to send.
 func (s *serverConn) scheduleWrite() {
 	if s.state.Writable() {
 		s.network.writable = append(s.network.writable, s)
@@ -112,7 +119,8 @@ func (n *peerNetwork) resume() {
 	}
 }
 
-// Reply implements broker.Network.
+// Reply implements broker.Network. It passes the broker's response to the local client or to the
+// inbound connection that sent the request.
 func (n *peerNetwork) Reply(to wire.Caller, resp wire.Response) {
 	if to.Conn == localConn {
 		n.local.Reply(to, resp)
@@ -120,6 +128,7 @@ func (n *peerNetwork) Reply(to wire.Caller, resp wire.Response) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	// server.Reply reports whether the connection now has a response to send.
 	if n.server.Reply(to, resp) {
 		n.conns[to.Conn].scheduleWrite()
 	}
@@ -129,7 +138,8 @@ func (n *peerNetwork) Reply(to wire.Caller, resp wire.Response) {
 // Flush implements host.Network; responses are not batched.
 func (n *peerNetwork) Flush() {}
 
-// writeResponses sends responses until the network is closed.
+// writeResponses sends responses until the network is closed. It has its own goroutine and releases
+// mu while it encodes, because the records of a Fetch response are read from disk.
 func (n *peerNetwork) writeResponses() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -142,15 +152,17 @@ func (n *peerNetwork) writeResponses() {
 		n.writable = n.writable[1:]
 		responses := s.state.Take(nil)
 		n.mu.Unlock()
-		p, err := encode(responses) // reads files
+		p, err := encode(responses)
 		n.mu.Lock()
 		if n.closed {
 			return
 		}
+		// Tell the broker that its disk failed to read a log.
 		if e := (*storage.RegionError)(nil); errors.As(err, &e) {
 			n.post(broker.ReadFailed{RegionError: e})
 		}
 		s.conn.Send(p)
+		// Sent releases the responses' memory, and reports whether one of them ends the connection.
 		if last := s.state.Sent(responses); last || err != nil {
 			s.close(err)
 		}

@@ -88,6 +88,7 @@ func (c *check) report(a anomaly.Kind, format string, args ...any) {
 	c.v.Found[a] = append(c.v.Found[a], fmt.Sprintf(format, args...))
 }
 
+// count fills Counts and OKFraction, and reports the kinds of operation that never succeeded.
 func (c *check) count() {
 	c.v.Counts = map[Kind]map[Outcome]int{}
 	for _, k := range []Kind{Send, Poll, Assign, Crash} {
@@ -122,7 +123,7 @@ func (c *check) checkJepsen() {
 		case Crash:
 			continue
 		case Assign:
-			k.Assign = append([]string{}, op.Keys...)
+			k.Assign = append([]string{}, op.Keys...) // never nil, which would mean no assign
 		case Send:
 			s := anomaly.KafkaSend{Key: op.Key, Value: history.Value(op.Value), Offset: history.NoOffset}
 			if op.Outcome == OK {

@@ -9,7 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 )
 
-// timeline is the running maximum of a value over time.
+// timeline is the running maximum of a value over time: the maximum rose to max[i] at time at[i].
+// The zero value is an empty timeline.
 type timeline struct {
 	at  []time.Duration
 	max []int64
@@ -32,7 +33,7 @@ type point struct {
 	value int64
 }
 
-// before returns the greatest value earlier than at, or -1.
+// before returns the greatest value at any time strictly before at, or -1 if there is none.
 func (t timeline) before(at time.Duration) int64 {
 	i, _ := slices.BinarySearch(t.at, at)
 	if i == 0 {
@@ -61,6 +62,8 @@ func (c *check) checkRecency() {
 		}
 		for _, key := range slices.Sorted(maps.Keys(op.Asked)) {
 			want := reached[key].before(op.Invoked)
+			// got is the highest offset that the poll accounts for. An empty poll claims that there
+			// is nothing from the requested offset on.
 			got := op.Asked[key] - 1
 			if reads := op.Reads[key]; len(reads) > 0 {
 				got = reads[len(reads)-1].Offset
@@ -102,11 +105,12 @@ func (c *check) checkCommits() {
 		for _, key := range l.Keys {
 			got, ok := l.Offsets[key]
 			if !ok {
-				got = -1
+				got = -1 // no commit, which is also what before returns for none
 			}
 			if want := lower[key].before(l.Invoked); got < want {
 				c.report(CommitLost, "list %d key %s: %d, but %d was committed before", i, key, got, want)
 			}
+			// Adding 1 includes a commit that was sent at the instant when the list ended.
 			if limit := upper[key].before(l.Ended + 1); got > limit {
 				c.report(CommitMadeUp, "list %d key %s: %d, but the highest commit is %d", i, key, got, limit)
 			}

@@ -19,8 +19,8 @@ var errUnknown = errors.New("outcome unknown")
 // errDefinite means that a request certainly had no effect.
 var errDefinite = errors.New("refused")
 
-// client is one Jepsen process: a worker's client until it crashes or is replaced. It has
-// one request in flight at a time.
+// client is one Jepsen process: the client that one of the run's workers uses until it crashes or
+// is replaced. It has one request in flight at a time.
 type client struct {
 	run         *run
 	name        string
@@ -40,8 +40,9 @@ func (r *run) newClient(process int, node string) *client {
 
 func (c *client) close() { c.run.net.leave(c.name, c.lastRequest) }
 
-// call sends a request and decodes its response, which must be of type want. An error
-// matches errDefinite or errUnknown, unless the request cannot be encoded.
+// call sends a request and decodes its response, which must be of type want. header must point into
+// request, and call sets its message id. An error matches errDefinite or errUnknown, unless the
+// request cannot be encoded.
 func (c *client) call(request any, header *protocol.Header, want string, response any, timeout time.Duration) error {
 	c.msgID++
 	header.MsgID = c.msgID
@@ -124,6 +125,8 @@ func (c *client) end(op checker.Op, err error) checker.Outcome {
 	return op.Outcome
 }
 
+// send sends the next value of a random key. It tells run.keys the acknowledged offset, which the
+// final polls must reach.
 func (c *client) send() checker.Outcome {
 	op := c.begin(checker.Send)
 	op.Key, op.Value = c.run.keys.write()
@@ -204,9 +207,9 @@ func (c *client) list(keys []string) error {
 	return nil
 }
 
-// assign switches to a new set of keys. Keys that the client already had keep their
-// positions, and new ones start at offset 0, as in Maelstrom's client. It changes nothing
-// on the nodes, so every failure is definite.
+// assign lists the committed offsets of keys, for the checker only, and then switches to those
+// keys. Keys that the client already had keep their positions, and new ones start at offset 0, as
+// in Maelstrom's client. It changes nothing on the nodes, so every failure is definite.
 func (c *client) assign(keys []string) checker.Outcome {
 	op := c.begin(checker.Assign)
 	op.Keys = keys

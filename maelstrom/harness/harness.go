@@ -182,7 +182,7 @@ func (r *run) boot(name string) error {
 	if err := r.net.start(name); err != nil {
 		return err
 	}
-	c := r.newClient(-1, name)
+	c := r.newClient(-1, name) // no process number, since init is not part of the history
 	defer c.close()
 	request := protocol.InitRequest{Header: protocol.Header{Type: protocol.Init}, NodeID: name, NodeIDs: r.net.names}
 	var response protocol.Header
@@ -212,13 +212,15 @@ func (r *run) stopped() bool {
 	}
 }
 
-// work runs worker i's main phase. As in Jepsen, a new client replaces one whose operation
+// work runs worker i's main phase. A worker performs one operation at a time through a client. As
+// in Jepsen, a new client with a new process number replaces one that crashed or whose operation
 // has an unknown outcome.
 func (r *run) work(i int) {
 	rnd := rand.New(rand.NewPCG(r.cfg.Seed, 100+uint64(i)))
 	process := i
 	c := r.newClient(process, r.nodeOf(i))
 	defer func() { c.close() }()
+	// next replaces the client. Steps of Concurrency keep the workers' process numbers distinct.
 	next := func() {
 		c.close()
 		process += r.cfg.Concurrency
@@ -226,11 +228,12 @@ func (r *run) work(i int) {
 	}
 	crashAt := r.randomDuration(rnd, r.cfg.CrashEvery)
 	for {
+		// The mean delay is Concurrency/Rate seconds, so that all workers together reach Rate.
 		time.Sleep(time.Duration(rnd.Int64N(2*int64(time.Second)*int64(r.cfg.Concurrency)/int64(r.cfg.Rate) + 1)))
 		if r.now() >= r.cfg.TimeLimit || r.stopped() {
 			return
 		}
-		if c.node != r.nodeOf(i) {
+		if c.node != r.nodeOf(i) { // the client's node was killed permanently
 			next()
 		}
 		var outcome checker.Outcome
@@ -240,6 +243,7 @@ func (r *run) work(i int) {
 			next()
 			crashAt = r.now() + r.randomDuration(rnd, r.cfg.CrashEvery)
 			continue
+		// A client without assigned keys polls nothing, so it assigns more often.
 		case rnd.IntN(r.cfg.AssignEvery) == 0 || len(c.next) == 0 && rnd.IntN(4) == 0:
 			outcome = c.assign(r.keys.assignment())
 		case rnd.IntN(2) == 0:
@@ -276,10 +280,10 @@ func (r *run) randomDuration(rnd *rand.Rand, mean time.Duration) time.Duration {
 
 const finalPollInterval = 200 * time.Millisecond
 
-// finalPolls runs worker i's final phase: a new client polls every key from the start until
-// it has passed all known offsets.
+// finalPolls runs worker i's final phase: a new client polls every key from the start until it has
+// passed all known offsets. After a poll of unknown outcome, another client starts over.
 func (r *run) finalPolls(i int) {
-	process := 1_000_000 + i
+	process := 1_000_000 + i // above the process numbers of the main phase
 	end := r.now() + r.cfg.FinalTime
 	for r.now() < end && !r.stopped() {
 		c := r.newClient(process, r.nodeOf(i))
@@ -299,7 +303,8 @@ func (r *run) finalPolls(i int) {
 	}
 }
 
-// finalLists lists every key's committed offset on each living node.
+// finalLists lists every key's committed offset on each living node, with up to three attempts.
+// client.list adds the result to the history.
 func (r *run) finalLists() {
 	for _, node := range r.living() {
 		c := r.newClient(-1, node)

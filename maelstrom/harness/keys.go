@@ -15,9 +15,9 @@ type keys struct {
 	mu        sync.Mutex
 	rand      *rand.Rand
 	maxWrites int
-	slots     []int
-	writes    map[int]int64 // number of sends, by key
-	nextKey   int
+	slots     []int            // the live keys, most likely first
+	writes    map[int]int64    // number of sends, by key
+	nextKey   int              // the lowest key that has not been used
 	highest   map[string]int64 // highest acknowledged offset, by key
 	seen      map[string]int64 // highest polled offset, by key
 }
@@ -55,12 +55,14 @@ func (k *keys) write() (key string, value int64) {
 	return strconv.Itoa(n), k.writes[n]
 }
 
+// written records the offset of an acknowledged send.
 func (k *keys) written(key string, offset int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.highest[key] = max(k.highest[key], offset)
 }
 
+// polled records the last offset of a successful poll.
 func (k *keys) polled(key string, offset int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// nemesis injects one fault at a time until done is closed. When it returns, all faults are
-// healed except the permanent kills.
+// nemesis injects one fault at a time until done is closed, with a random interval between faults.
+// Once half of the time limit has passed, it also kills Config.Deaths nodes for good. When it
+// returns, all faults are healed except those kills.
 func (r *run) nemesis(done <-chan struct{}) {
 	if len(r.cfg.Faults) == 0 && r.cfg.Deaths == 0 {
 		<-done
@@ -74,7 +75,7 @@ func (r *run) injectFault(rnd *rand.Rand) (heal func()) {
 	case Pause:
 		r.net.signal(victims[0], Process.Pause)
 		return func() { r.net.signal(victims[0], Process.Resume) }
-	default:
+	default: // Kill or KillAll
 		for _, victim := range victims {
 			r.net.kill(victim)
 		}
@@ -82,7 +83,7 @@ func (r *run) injectFault(rnd *rand.Rand) (heal func()) {
 	}
 }
 
-// reboot restarts killed nodes.
+// reboot restarts killed nodes. It records a failure as an unexpected exit, which ends the run.
 func (r *run) reboot(names []string) {
 	for _, name := range names {
 		if err := r.boot(name); err != nil {

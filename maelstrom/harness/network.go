@@ -35,7 +35,7 @@ type network struct {
 	departed     map[string]time.Time // closed clients, with the time until which a response is tolerated
 	blocked      map[[2]string]bool   // {from, to} pairs whose messages are dropped
 	muted        []string             // the reason for each muted process
-	exited       error
+	exited       error                // the first unexpected exit or failed restart of a node
 	closed       bool
 	messages     int // number routed
 	peerMessages int // those of them between nodes
@@ -57,8 +57,8 @@ type incarnation struct {
 	changed *sync.Cond
 	inbox   [][]byte
 	exited  bool
-	killed  bool // by the harness
-	mute    bool
+	killed  bool          // by the harness
+	mute    bool          // its output is ignored; used only by listen
 	done    chan struct{} // closed when the process has been reaped
 }
 
@@ -210,6 +210,8 @@ func (n *network) route(from string, line []byte) error {
 		}
 		return nil
 	}
+	// A slightly late response to a closed client is dropped. A later one is rejected below, as
+	// having an invalid destination.
 	if until, ok := n.departed[m.Dest]; ok && time.Now().Before(until) {
 		return nil
 	}
@@ -221,6 +223,7 @@ func (n *network) route(from string, line []byte) error {
 	if n.latency > 0 {
 		delay = time.Duration(n.rand.ExpFloat64() * float64(n.latency))
 	}
+	// The message is lost if the route is blocked either when it is sent or when it would arrive.
 	blockedAtSend := n.isBlocked(from, m.Dest)
 	time.AfterFunc(delay, func() {
 		n.mu.Lock()
@@ -232,7 +235,8 @@ func (n *network) route(from string, line []byte) error {
 	return nil
 }
 
-// deliver queues a message for the destination's process, if it has one.
+// deliver queues a message for the destination's process, if it has one. It must be called with mu
+// held.
 func (n *network) deliver(m protocol.Message) {
 	if l := n.nodes[m.Dest].current; l != nil {
 		line, err := json.Marshal(m)
@@ -265,6 +269,7 @@ func (n *network) join(name string) <-chan protocol.Message {
 // deliver a response that was written in time.
 const lateResponseWindow = 6 * time.Second
 
+// leave unregisters a client whose latest request was sent at lastRequest.
 func (n *network) leave(name string, lastRequest time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -307,8 +312,9 @@ func (n *network) partition(r *rand.Rand) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if ring {
-		// Each node reaches only its nearest neighbours, which gives overlapping
-		// majorities. With three nodes, one pair is disconnected.
+		// The shuffled nodes form a ring in which each reaches only those at most reach steps away,
+		// and at least its neighbours. With five nodes, that gives overlapping majorities. With
+		// three, all are neighbours, so the first and the last are disconnected instead.
 		what = "ring"
 		reach := (len(names) - 1) / 4
 		for i := range names {

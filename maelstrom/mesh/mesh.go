@@ -33,12 +33,12 @@ const (
 type Frame struct {
 	Type string `json:"type"`
 	What What   `json:"what"`
-	// Life identifies the process that opened the connection, and Conn numbers that
-	// process's connections. The pair is unique.
+	// Life is the incarnation (see New) of the process that opened the connection, and Conn numbers
+	// that process's connections. The pair is unique.
 	Life string `json:"life"`
 	Conn uint64 `json:"conn"`
 	Back bool   `json:"back,omitempty"` // sent towards the process that opened the connection
-	By   string `json:"by"`             // identifies the sending process
+	By   string `json:"by"`             // the incarnation of the sending process
 	Kind int    `json:"kind,omitempty"` // in Open: the Conn.Kind
 	// Seq numbers the Data frames from 0. In Alive it is the number sent so far.
 	Seq  uint64 `json:"seq,omitempty"`
@@ -88,14 +88,14 @@ type Mesh struct {
 	incarnation string
 	send        func(to string, f Frame)
 	accept      func(c *Conn) Handler
-	now         time.Time
-	lastNumber  uint64
+	now         time.Time // the time of the latest Dial, Receive or Tick
+	lastNumber  uint64    // number of the latest connection that this process dialed
 	conns       []*Conn
 }
 
-// New returns a mesh without connections. incarnation must be unique among all processes,
-// past and future. send transmits a frame, and accept returns the handler of an inbound
-// connection. Neither may call back into the mesh.
+// New returns a mesh without connections. incarnation identifies this process, and must be unique
+// among all processes, past and future. send transmits a frame, and accept returns the handler of
+// an inbound connection. Neither may call back into the mesh.
 func New(cfg Config, incarnation string, send func(to string, f Frame), accept func(c *Conn) Handler) *Mesh {
 	return &Mesh{cfg: cfg, incarnation: incarnation, send: send, accept: accept}
 }
@@ -110,17 +110,17 @@ type Conn struct {
 	Kind int
 
 	m               *Mesh
-	incarnation     string
-	number          uint64
-	dialed          bool
+	incarnation     string // of the process that dialed; Frame.Life
+	number          uint64 // assigned by the process that dialed; Frame.Conn
+	dialed          bool   // this end dialed
 	handler         Handler
 	peerIncarnation string // empty until the peer has accepted
 	closed          bool
 
-	sent       uint64 // number of Data frames sent
-	received   uint64 // number of Data frames delivered to the handler
-	announced  uint64 // number of Data frames that the peer is known to have sent
-	outOfOrder map[uint64][]byte
+	sent       uint64            // number of Data frames sent
+	received   uint64            // number of Data frames delivered to the handler
+	announced  uint64            // number of Data frames that the peer is known to have sent
+	outOfOrder map[uint64][]byte // undelivered Data frames, by Seq
 	// gapSince is when the wait for the next Data frame in sequence began, or zero if no frame
 	// is missing.
 	gapSince     time.Time
@@ -152,11 +152,15 @@ func (m *Mesh) Receive(now time.Time, from string, f Frame) {
 		c.receive(f)
 	case f.What == Open && !f.Back && m.isNewest(from, f):
 		m.acceptOpen(from, f)
+	// The connection is unknown or its Open is outdated, so tell the sender to close it. A Close is
+	// never answered, or two nodes could exchange them forever.
 	case f.What != Close:
 		m.send(from, Frame{Type: Type, What: Close, Life: f.Life, Conn: f.Conn, Back: !f.Back, By: m.incarnation})
 	}
 }
 
+// find returns the connection that a frame belongs to, or nil. A frame with Back set belongs to a
+// connection that this end dialed.
 func (m *Mesh) find(from string, f Frame) *Conn {
 	i := slices.IndexFunc(m.conns, func(c *Conn) bool {
 		return c.Peer == from && c.dialed == f.Back && c.incarnation == f.Life && c.number == f.Conn
@@ -193,6 +197,8 @@ func (m *Mesh) Tick(now time.Time) {
 	m.now = now
 	for _, c := range slices.Clone(m.conns) {
 		idle := now.Sub(c.lastReceived)
+		// The connection has failed if the peer has not accepted it within OpenTime, or has been
+		// silent for SilentTime, or a frame has been missing for GapTime.
 		switch {
 		case c.closed:
 		case c.peerIncarnation == "" && idle > m.cfg.OpenTime, idle > m.cfg.SilentTime:
@@ -232,6 +238,8 @@ func (c *Conn) receive(f Frame) {
 		}
 		c.deliver()
 	}
+	// A Data frame is missing if the peer has announced more than were delivered. Start or stop the
+	// timer for it, or fail at once if too many frames wait behind it.
 	switch {
 	case c.closed:
 	case len(c.outOfOrder) > c.m.cfg.MaxEarly:
@@ -281,6 +289,7 @@ func (c *Conn) fail(err error) {
 	c.end(err)
 }
 
+// end closes this end and notifies the handler, without telling the peer.
 func (c *Conn) end(err error) {
 	c.remove()
 	c.handler.Closed(err)
