@@ -86,7 +86,9 @@ func (o *options) flags(cmd *cobra.Command) {
 	f.Var((*settingsFlag)(&o.set), "set", "space-separated name=value pairs that override the seed's settings; may be repeated")
 }
 
-// config returns the configuration of a seed under these options.
+// config validates the options and returns the configuration of a seed under them. swarm.Draw
+// derives the run's settings and a subset of the allowed faults from the seed, and --set then
+// overrides them.
 func (o *options) config(seed uint64) (swarm.Config, error) {
 	switch {
 	case o.nodes < 0 || o.nodes > swarm.MostNodes:

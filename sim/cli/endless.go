@@ -19,8 +19,8 @@ import (
 // defaultCPULimit is the CPU time limit of a run. It is many times what a terminating run takes.
 const defaultCPULimit = 3 * time.Minute
 
-// simulate executes a run. If the node's code loops forever, it prints the stacks and
-// exits the process, since a goroutine cannot be stopped.
+// simulate executes a run. If the run exceeds defaultCPULimit, as when a node's code loops forever,
+// it prints the stacks and exits the process, since a goroutine cannot be stopped.
 func simulate(p plan.Plan, o sim.Options) (sim.Result, error) {
 	return simulateWithin(defaultCPULimit, func() {}, p, o)
 }
@@ -31,7 +31,7 @@ func simulateWithin(limit time.Duration, beforeExit func(), p plan.Plan, o sim.O
 	done := make(chan struct{})
 	var watchdog sync.WaitGroup
 	watchdog.Go(func() {
-		if exceedsLimits(limit, math.MaxUint64, done) {
+		if exceedsLimits(limit, math.MaxUint64, done) { // no memory limit
 			printStacks(os.Stderr, p.Seed)
 			beforeExit()
 			os.Exit(1)
@@ -45,7 +45,8 @@ func simulateWithin(limit time.Duration, beforeExit func(), p plan.Plan, o sim.O
 // endlessCheck names the failure of a run that exceeded its CPU limit.
 const endlessCheck = "the run ends"
 
-// endlessReport is the report of a run that exceeded its CPU limit.
+// endlessReport is the report of a run that exceeded its CPU limit. The simulated time of the
+// violation is unknown, and is given as "?".
 func endlessReport(p plan.Plan, o *options, limit time.Duration) report {
 	rep := reportOf(&sim.Result{Plan: p, Verdict: sim.Stuck}, o, limit)
 	rep.CPUMS = limit.Milliseconds()

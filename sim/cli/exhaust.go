@@ -40,6 +40,7 @@ func (e *exhaust) flags(cmd *cobra.Command) {
 	f.IntVar(&e.pairs, "pairs", 1, "number of later packets to pair with each lost packet, one run per pair")
 	f.Uint64Var(&e.every, "every", 1, "try only every Nth call")
 	f.BoolVar(&e.twice, "twice", false, "after each power cut, try a second one at each call during recovery")
+	// Adapt the help texts and defaults of the shared flags to this command.
 	f.Lookup("faults").Usage = "all, or names from: power, sync-error, sync-full, read-error, write-error, disk-full, reset"
 	f.Lookup("duration").Usage = "maximum simulated time under load"
 	_ = f.Set("duration", "100ms")
@@ -76,9 +77,9 @@ func exhaustCommand() *cobra.Command {
 // exhaustSummary is the result of pawlsim exhaust, and its JSON output.
 type exhaustSummary struct {
 	Seed   uint64         `json:"seed"`
-	Turns  int            `json:"operations"`
+	Turns  int            `json:"operations"`    // client operations in the fault-free run
 	Runs   map[string]int `json:"runs"`          // by fault
-	Known  int            `json:"known"`         // runs that ended early in an earlier run's state
+	Known  int            `json:"known"`         // runs that ended early, in a disk state already tried
 	Pairs  int            `json:"pairs"`         // pairs of packets that could have been lost
 	Red    *trial         `json:"red,omitempty"` // the first failing run
 	WallMS int64          `json:"wall_ms"`
@@ -94,7 +95,7 @@ func (e *exhaust) run(stdout, stderr io.Writer) error {
 	}
 	sum := exhaustSummary{Seed: e.seed, Runs: map[string]int{}}
 	jobs := max(e.jobs, 1)
-	var next []func(any) error
+	var next []func(any) error // for each unfinished worker, the function that reads its next result
 	for i := range jobs {
 		one, stop, err := spawn([]string{"try", "--seed", fmt.Sprint(e.seed), "--part", strconv.Itoa(i), "--parts", strconv.Itoa(jobs),
 			"--operations", strconv.Itoa(e.operations), "--states", fmt.Sprint(e.states), "--pairs", strconv.Itoa(e.pairs), "--every", fmt.Sprint(e.every), "--twice=" + strconv.FormatBool(e.twice), "--nodes", strconv.Itoa(e.nodes), "--workload", e.workload,
@@ -155,6 +156,7 @@ func (e *exhaust) print(sum *exhaustSummary, stdout io.Writer) error {
 		if sum.Known > 0 {
 			fmt.Fprintf(stdout, "; %d duplicate states", sum.Known)
 		}
+		// The constant pairs is the key in Runs of the runs that lost two packets.
 		if sum.Pairs > 0 {
 			fmt.Fprintf(stdout, "; %d of %d %s", sum.Runs[pairs], sum.Pairs, pairs)
 		}

@@ -28,6 +28,9 @@ import (
 // mutant, each behind a switch. Worker processes then run probes: a probe is the run of one seed
 // with one mutant switched on (probe.go).
 
+// mutateFlags holds the flags of pawlsim mutate. A mutant, also called a change, is a small
+// generated change to one expression of the broker. A run reaches it if it would alter that
+// expression's result.
 type mutateFlags struct {
 	packages []string
 	seeds    int
@@ -63,6 +66,8 @@ func mutateCommand() *cobra.Command {
 	return cmd
 }
 
+// run builds the simulator, finds out which seeds reach which mutants, tries those mutants, and
+// prints the score.
 func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 	for _, p := range m.packages {
 		if !slices.Contains(mutate.Packages(), p) {
@@ -94,12 +99,12 @@ type mutationRun struct {
 	mutateFlags
 	start    time.Time
 	mutants  []mutantState // indexed by mutant number minus 1
-	probers  []*prober
+	probers  []*prober     // the worker processes
 	progress *progress
 
 	mu       sync.Mutex
-	file     *os.File
-	baseline []probe // runs without a mutant
+	file     *os.File // the result cache
+	baseline []probe  // runs without a mutant
 }
 
 // mutantState holds the results of one mutant so far.
@@ -124,6 +129,9 @@ func (h *mutationRun) begin() (err error) {
 		return err
 	}
 	defer os.RemoveAll(rewritten)
+	// Instrument every package, not only the selected ones, so that the binary and its cached
+	// results do not depend on --packages. The rewritten sources reach the build through the
+	// overlay.
 	mutants, overlay, err := mutate.Rewrite(h.root, rewritten, mutate.Packages())
 	if err != nil {
 		return err
@@ -169,7 +177,7 @@ func (h *mutationRun) close() {
 	_ = h.file.Close() // every result is already written
 }
 
-// record applies the result of a probe.
+// record applies the result of a probe. Mutant 0 means a baseline run.
 func (h *mutationRun) record(p *probe) {
 	if p.Mutant == 0 {
 		h.baseline = append(h.baseline, *p)
@@ -178,6 +186,8 @@ func (h *mutationRun) record(p *probe) {
 	f := &h.mutants[p.Mutant-1]
 	f.seeds = append(f.seeds, p.Seed)
 	f.byAssertion = cmp.Or(f.byAssertion, p.Assertion)
+	// zoo.Inside matches the broker's own assertions and panics. p.Check is empty if the run
+	// passed.
 	if zoo.Inside(p.Check) {
 		f.byAssertion = cmp.Or(f.byAssertion, p.Check)
 	} else {
@@ -222,6 +232,8 @@ func (h *mutationRun) parallel(n int, what string, do func(r *prober, i int) err
 // mutants that they reach. baselineLimitMS is the time limit of each.
 const baselineSeeds, baselineLimitMS = 100, 600_000
 
+// runBaseline runs the baseline seeds that are not cached yet. It keeps only the runs that pass,
+// since the failure of another would say nothing about a mutant.
 func (h *mutationRun) runBaseline() error {
 	done := map[uint64]bool{}
 	for _, s := range h.baseline {
@@ -285,6 +297,8 @@ func (h *mutationRun) tryOne(r *prober, f *mutantState) error {
 		if slices.Contains(f.seeds, s.Seed) {
 			continue
 		}
+		// The limit, two seconds plus five times the baseline's CPU time, stops a mutant that
+		// loops.
 		if err := h.send(r, probe{Mutant: f.number, Seed: s.Seed, LimitMS: 2000 + 5*s.CPUMS}); err != nil {
 			return err
 		}
@@ -292,8 +306,7 @@ func (h *mutationRun) tryOne(r *prober, f *mutantState) error {
 	return nil
 }
 
-// reach returns the baseline runs in which the mutant would change the result of its
-// expression.
+// reach returns the baseline runs in which the mutant would change the result of its expression.
 func (h *mutationRun) reach(f *mutantState) []*probe {
 	var out []*probe
 	for i := range h.baseline {
@@ -325,7 +338,7 @@ func (t *tally) count(f *mutantState, reached bool) {
 	t.tried++
 }
 
-// score returns the percentage of tried mutants that were killed.
+// score returns the percentage of tried mutants that a checker or an assertion killed.
 func (t *tally) score() int { return 100 * (t.tried - t.survived) / max(1, t.tried) }
 
 // print lists the survivors and each package's totals. It returns the overall score.

@@ -15,7 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/evaluation"
 )
 
-// predictBackend is a way to run scenarios, with its defaults.
+// predictBackend is a way to run scenarios, with its defaults. A scenario, drawn from a seed, is
+// some days of load on a cluster with at most one gradual failure. Its trace holds the telemetry
+// that the predictors see.
 type predictBackend struct {
 	run          func(*evaluation.Scenario) (*evaluation.Trace, error)
 	minute       time.Duration // simulated time that stands for one minute of a scenario
@@ -71,6 +73,8 @@ func (o *predictOptions) validate() (tune, report seeds, err error) {
 		return tune, report, fmt.Errorf("%w: --backend %q: want cluster or model", errUsage, o.backend)
 	}
 	o.days, o.tune, o.report = cmp.Or(o.days, b.days), cmp.Or(o.tune, b.tune), cmp.Or(o.report, b.report)
+	// Consecutive seeds cycle through the predict.Kinds kinds of fault and a scenario without one.
+	// The range is inclusive, so this requires one full cycle.
 	if tune, err = parseSeeds(o.tune); err != nil || tune.to-tune.from < uint64(predict.Kinds) {
 		return tune, report, fmt.Errorf("%w: --tune-seeds %q: want A-B with at least %d seeds, to cover every fault", errUsage, o.tune, predict.Kinds+1)
 	}
@@ -95,6 +99,7 @@ func (o *predictOptions) evaluate(progress io.Writer) (*predictResult, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: --load %s: %w", errUsage, o.load, err)
 	}
+	// each runs the scenario of every seed in r, and passes its trace to add.
 	each := func(phase string, r seeds, add func(*evaluation.Trace)) error {
 		fmt.Fprintf(progress, "%s on seeds %d-%d\n", phase, r.from, r.to)
 		for seed := r.from; ; seed++ {

@@ -9,16 +9,17 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/evaluation"
 )
 
-// predictResult is the output of `pawlsim predict`. Times and rates are in scenario time.
+// predictResult is the output of `pawlsim predict`. Times and rates are in scenario time, which the
+// cluster backend compresses: its nodes' clocks advance by one second for each minute.
 type predictResult struct {
 	Backend           string       `json:"backend"`
 	TuneSeeds         string       `json:"tune_seeds"`
 	Seeds             string       `json:"seeds"`
 	Load              string       `json:"load,omitempty"`
-	NodeDays          float64      `json:"node_days"`
-	SimulatedNodeDays float64      `json:"simulated_node_days"` // by the nodes' clocks
+	NodeDays          float64      `json:"node_days"`           // observed time, summed over the nodes
+	SimulatedNodeDays float64      `json:"simulated_node_days"` // NodeDays by the nodes' clocks
 	Rows              []predictRow `json:"rows"`
-	BenignSlowDisks   int64        `json:"benign_disk_slow_alerts"`
+	BenignSlowDisks   int64        `json:"benign_disk_slow_alerts"` // alerts about slowdowns that passed
 }
 
 // predictRow is the score of one prediction method on one kind of failure. The lead time is how
@@ -26,9 +27,9 @@ type predictResult struct {
 type predictRow struct {
 	Kind        string             `json:"kind"`
 	Method      string             `json:"method"`
-	Threshold   *predict.Threshold `json:"threshold,omitempty"`
+	Threshold   *predict.Threshold `json:"threshold,omitempty"` // nil in the totals of kind "all"
 	Failures    int64              `json:"failures"`
-	Predicted   int64              `json:"predicted"`
+	Predicted   int64              `json:"predicted"` // failures with a timely warning
 	FalseAlarms int64              `json:"false_alarms"`
 	Precision   *float64           `json:"precision"` // nil if undefined
 	Recall      *float64           `json:"recall"`
@@ -37,6 +38,8 @@ type predictRow struct {
 	ShortLead   int64              `json:"lead_minutes_p10"`
 }
 
+// newPredictResult returns a row for each kind of failure and prediction method, followed by each
+// method's totals.
 func newPredictResult(o *predictOptions, report *evaluation.Report) *predictResult {
 	r := &predictResult{Backend: o.backend, TuneSeeds: o.tune, Seeds: o.report, Load: o.load, NodeDays: float64(report.NodeMinutes) / evaluation.Day}
 	r.SimulatedNodeDays = r.NodeDays * predictBackends[o.backend].minute.Minutes()

@@ -18,8 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// probe is the run of one seed with one mutant. Failed assertions are recorded and do not
-// stop it.
+// probe is the run of one seed with one mutant. The parent sets Mutant, Seed and LimitMS, and the
+// worker process returns it with the other fields set. Failed assertions are recorded and do not
+// stop the run.
 type probe struct {
 	Mutant    int    `json:"mutant"` // mutant number, or 0 for none
 	Seed      uint64 `json:"seed"`
@@ -28,9 +29,9 @@ type probe struct {
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
 	CPUMS     int64  `json:"cpu_ms"`
 	Events    int64  `json:"events"`
-	// Asked says how often this run reached each mutant, meaning that the mutant would have
-	// changed the result of its expression. Each entry is the bit length of that count. It is
-	// set only in a run without a mutant.
+	// Asked says, by mutant number, how often this run reached each mutant, meaning that the mutant
+	// would have changed the result of its expression. Each entry is the bit length of that count.
+	// It is set only in a run without a mutant.
 	Asked []byte `json:"asked,omitempty"`
 }
 
@@ -40,7 +41,9 @@ func (p *probe) run() error {
 	if err != nil {
 		return err
 	}
-	lever.Set(p.Mutant) // switch the mutant on
+	// Package lever holds the switches of the compiled-in mutants. Set switches this one on, and
+	// resets what Failed and Asked report.
+	lever.Set(p.Mutant)
 	start := cpu()
 	r, err := sim.Run(plan.Of(p.Seed, cfg), sim.Options{})
 	if err != nil {
@@ -74,6 +77,7 @@ func probeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "probe", Hidden: true, Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// A small stack limit ends a mutant's infinite recursion quickly.
 			debug.SetMaxStack(64 << 20)
 			in, out := json.NewDecoder(cmd.InOrStdin()), json.NewEncoder(cmd.OutOrStdout())
 			for {
@@ -110,7 +114,9 @@ type prober struct {
 // noEnd names the failure of a run that exceeds its limit on time, memory or stack.
 const noEnd = "every run ends"
 
-// try runs a probe and stores the result in it.
+// try runs a probe and stores the result in it. It starts a worker if there is none. A worker that
+// exits by itself instead of responding is assumed to have exceeded a limit, which becomes the
+// probe's result. If a signal killed the worker, try returns an error.
 func (r *prober) try(p *probe) error {
 	if r.cmd == nil {
 		if err := r.open(); err != nil {
@@ -126,7 +132,7 @@ func (r *prober) try(p *probe) error {
 	if !state.Exited() {
 		return fmt.Errorf("seed %d with mutant %d: %v", p.Seed, p.Mutant, state)
 	}
-	p.Check = noEnd // the worker exited by itself, so the run exceeded a limit
+	p.Check = noEnd
 	return nil
 }
 

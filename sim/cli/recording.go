@@ -54,6 +54,8 @@ func (t *traceFlags) replay(names []string, stdout io.Writer) error {
 		if err := trace.Flush(); err != nil {
 			return err
 		}
+		// The outcome describes the part that matched, even after an error. o.Now is the time at
+		// which the recorded node was created, and o.Last that of the last event.
 		fmt.Fprintf(stdout, "%s: node %d, %v: replay matches %d events, %d decisions and %d state checksums, the last %08x\n",
 			name, o.Config.ID, time.Duration(o.Last-o.Now), o.Events, o.Decisions, o.States, o.State)
 		if code := recording.Code(); o.Code != code && o.Code != "" {
@@ -76,6 +78,7 @@ func (t *traceFlags) replayOne(name string, trace io.Writer) (recording.Outcome,
 		return recording.Outcome{}, err
 	}
 	defer f.Close()
+	// tell prints one line of the trace, unless --only excludes the node.
 	var tell func(recording.Head, clock.Instant, string)
 	if t.file != "" {
 		tell = func(h recording.Head, at clock.Instant, text string) {

@@ -29,7 +29,7 @@ func reportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var f film.Film
+			var f film.Film // receives the timeline of the run
 			if _, err := sim.Run(p, sim.Options{Film: &f}); err != nil {
 				return err
 			}

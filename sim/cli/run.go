@@ -17,7 +17,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// This file implements pawlsim run and pawlsim replay.
+// This file implements pawlsim run and pawlsim replay. A plan describes a run: its seed and
+// configuration, and optionally each fault and client operation. A bundle is a file from which a
+// run can be repeated. The trace hash covers all events of a run, so equal runs have equal hashes.
 
 // report is the result of one run, as --json prints it. The JSON names are a stable interface.
 type report struct {
@@ -32,10 +34,10 @@ type report struct {
 	CPUMS       int64            `json:"cpu_ms,omitempty"` // set by sweep; includes the repeat run
 	Events      int64            `json:"events"`
 	Ops         ops              `json:"ops"`
-	Faults      map[string]int64 `json:"faults"`
-	Reached     map[string]int64 `json:"reached"`
-	Repro       string           `json:"repro"`
-	Waived      bool             `json:"liveness_waived"`
+	Faults      map[string]int64 `json:"faults"`          // counts of fault effects and other notable events
+	Reached     map[string]int64 `json:"reached"`         // counts of coverage points
+	Repro       string           `json:"repro"`           // the command that repeats the run
+	Waived      bool             `json:"liveness_waived"` // some liveness checks were skipped
 }
 
 type violation struct {
@@ -190,6 +192,7 @@ func replayCommand() *cobra.Command {
 			"  pawl serve --record rec; pawlsim replay --bundle rec --trace ''",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// A recording of a real node is replayed without the simulator.
 			names, err := recordings(from.bundle)
 			if err != nil {
 				return err
@@ -201,7 +204,7 @@ func replayCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			want = cmp.Or(hash, want)
+			want = cmp.Or(hash, want) // the bundle's hash overrides --hash
 			start := time.Now()
 			r, err := trace.run(p, cmd.OutOrStdout())
 			if err != nil {

@@ -69,10 +69,12 @@ func (o *scaleOptions) run(out io.Writer) error {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	// A collection of the heap that all nodes share would be charged to one step. Collect
-	// between the phases instead, and within one only at the memory limit.
+	// A garbage collection of the heap that all nodes share would be charged to one Node.Step.
+	// Collect between the phases of the scenario instead, and within one only at the memory limit.
+	// The inner calls apply the settings now, and the deferred ones restore them.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(o.memoryMiB << 20))
+	// threadCPU measures the current thread, so the run must stay on it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	for _, size := range sizes {
@@ -96,6 +98,8 @@ func (o *scaleOptions) measure(size scale.Size, out io.Writer) error {
 	label := func(phase string) {
 		pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("size", size.String(), "phase", phase)))
 	}
+	// Run calls Begin before each phase and Done after it. Done reads the CPU time before it
+	// collects garbage and restarts the measurement last, so that its own work is not counted.
 	err := scale.Run(o.seed, size, scale.Options{CPU: threadCPU, Begin: label, Done: func(p scale.Phase) {
 		used := threadCPU() - began
 		var after runtime.MemStats

@@ -66,6 +66,7 @@ func shrinkCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			// With --out, the plan or test goes to the file and only the summary is printed.
 			text := fmt.Sprintf("# %s\n# %s\n%s", s.Class, &s, &r.Plan)
 			if strings.HasSuffix(out, "_test.go") {
 				text = goTest(&r)
@@ -104,6 +105,9 @@ func shrinkPlan(p plan.Plan, runs int) (sim.Result, shrinkSummary, error) {
 		return best, shrinkSummary{}, fmt.Errorf("seed %d does not fail", p.Seed)
 	}
 	s := shrinkSummary{Class: best.Violation.Class(), Before: sizeOf(&best)}
+	// Shrink proposes smaller plans. The callback runs one, and if it still fails in the same way,
+	// returns true and the decisions that took effect. After an error, or when the runs are used
+	// up, it rejects every plan, so that Shrink ends.
 	shrink.Shrink(best.Plan, func(p plan.Plan) (plan.Plan, bool) {
 		if err != nil || s.Runs == runs {
 			return p, false

@@ -46,7 +46,7 @@ type sweep struct {
 	keepGoing bool
 	once      bool
 	asJSON    bool
-	marks     bool
+	marks     bool // --require-marks; a mark is a coverage point
 	cpuLimit  time.Duration
 }
 
@@ -149,15 +149,17 @@ type worker struct {
 	stop func()
 }
 
-// start starts the worker for every n-th seed from the given index on. One process
-// simulates one run at a time. Only exiting stops a run that does not end, so a sweep
-// that must keep going always uses child processes, and replaces those that exit.
+// start starts the worker for every n-th seed of r, beginning with the one at the given index. One
+// process simulates one run at a time. A single worker runs in this process. However, only exiting
+// stops a run that does not end, so a sweep that must keep going always uses child processes.
 func (s *sweep) start(index uint64, n int, r seeds, stderr io.Writer) (worker, error) {
 	if n == 1 && !s.keepGoing {
 		seed := r.from
 		return worker{func() (report, error) { seed++; return s.twice(seed-1, func(report) {}) }, func() {}}, nil
 	}
 	next, stop, err := spawn(s.workerArgs(index, n), stderr)
+	// A child exits after it reports a run that does not end. index follows the worker's next seed,
+	// so that the next call can start a replacement there.
 	exited := false
 	return worker{func() (rep report, err error) {
 		if exited {
@@ -184,7 +186,8 @@ func (s *sweep) workerArgs(first uint64, step int) []string {
 	return args
 }
 
-// spawn starts another process of this program, which prints JSON. next reads it.
+// spawn starts another process of this program, which prints JSON values. next decodes the next one
+// into its argument, and stop kills the process.
 func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -213,6 +216,8 @@ func spawn(args []string, stderr io.Writer) (next func(any) error, stop func(), 
 	}, nil
 }
 
+// run divides the seeds among the workers in rotation, and reads their reports in seed order, so
+// that the order of the output does not depend on the number of workers.
 func (s *sweep) run(stdout, stderr io.Writer) error {
 	r, err := parseSeeds(s.seeds)
 	if err != nil {
@@ -236,7 +241,7 @@ func (s *sweep) run(stdout, stderr io.Writer) error {
 		defer workers[i].stop()
 	}
 	sum := summary{Faults: map[string]int64{}, Reached: map[string]int64{}}
-	wanted := map[swarm.Fault]bool{}
+	wanted := map[swarm.Fault]bool{} // the faults that some run has enabled
 	start := time.Now()
 	enc := json.NewEncoder(stdout)
 	progress := newProgress(stderr)
@@ -351,6 +356,8 @@ func addEnabledFaults(wanted map[swarm.Fault]bool, config string) error {
 func (s *summary) missing(wanted map[swarm.Fault]bool) []string {
 	var out []string
 	for kind := range swarm.Faults() {
+		// sim.Happened names the counter of a fault's effects. sim.Strikes names its coverage
+		// points, one for each role that its target can have.
 		if s.Seeds >= seedsForFaults && wanted[kind] && s.Faults[sim.Happened(kind)] == 0 {
 			out = append(out, fmt.Sprintf("fault %s never took effect: no %q", kind, sim.Happened(kind)))
 		}
@@ -360,6 +367,8 @@ func (s *summary) missing(wanted map[swarm.Fault]bool) []string {
 			}
 		}
 	}
+	// In sim/marks.txt, Beyond is the reason why a point is unreachable, and Rare the reason why a
+	// long sweep may miss it. A point with neither must be reached.
 	for _, m := range sim.Marks() {
 		switch n := s.Reached[m.Name]; {
 		case m.Beyond != "" && n > 0:

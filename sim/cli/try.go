@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// trial is the result of one run, as a worker process prints it.
+// trial is the result of one run, as a worker process of pawlsim exhaust prints it. Each run
+// repeats the same fault-free run with one or two faults added.
 type trial struct {
 	Fault     string     `json:"fault,omitempty"` // empty in the worker's final summary
 	Line      string     `json:"line,omitempty"`  // the injected faults, as in a plan
@@ -24,7 +25,7 @@ type trial struct {
 	Plan      string     `json:"plan,omitempty"`  // set if the run failed
 	Known     bool       `json:"known,omitempty"` // ended early, because it reached an earlier run's state
 	Pairs     int        `json:"pairs,omitempty"` // number of later packets that could also be lost
-	Turns     int        `json:"turns,omitempty"` // only in the final summary
+	Turns     int        `json:"turns,omitempty"` // number of client operations; only in the final summary
 	CPUMS     int64      `json:"cpu_ms,omitempty"`
 }
 
@@ -43,8 +44,9 @@ func tryCommand() *cobra.Command {
 				return err
 			}
 			t := trier{e: &e, base: base, enc: json.NewEncoder(cmd.OutOrStdout()), seen: map[cut]bool{}}
-			// Adjacent power cuts often leave the same disk state. Keeping them in one worker
-			// lets it skip the duplicates.
+			// This worker takes every parts-th chunk of injection points. Adjacent power cuts often
+			// leave the same disk state, and keeping them in one worker lets it skip the
+			// duplicates.
 			for chunk := part; chunk*chunkSize < len(points); chunk += parts {
 				for _, f := range points[chunk*chunkSize : min((chunk+1)*chunkSize, len(points))] {
 					if err := t.all(f); err != nil {
@@ -64,7 +66,8 @@ func tryCommand() *cobra.Command {
 // chunkSize is the number of consecutive injection points that go to one worker.
 const chunkSize = 16
 
-// kinds returns the fault kinds to inject.
+// kinds returns the fault kinds to inject. Only those qualify that can be injected at a chosen file
+// system call or packet (Fault.AtCalls).
 func (e *exhaust) kinds() ([]swarm.Fault, error) {
 	kinds, err := swarm.ParseFaults(e.faults)
 	if e.faults == "all" {
@@ -102,6 +105,8 @@ func (e *exhaust) scenario() (sim.Result, error) {
 		return sim.Result{}, err
 	}
 	r, err := sim.Run(plan.Of(e.seed, cfg), sim.Options{})
+	// The resulting plan lists every client operation (Turns). If there are too many, drop the
+	// later ones, shorten the run to match, and run it again.
 	if p := r.Plan; err == nil && e.operations > 0 && len(p.Turns) > e.operations {
 		p.Turns = p.Turns[:e.operations]
 		p.Config.DurationMillis = min(p.Config.DurationMillis, (p.Turns[e.operations-1].At + tailDuration).Milliseconds())
@@ -125,6 +130,9 @@ func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
 		return plan.Plan{}, nil, err
 	}
 	var out []plan.Fault
+	// r.Calls counts the injection points by node index and kind. Node ids (On) and calls count
+	// from 1. N selects the fault's random stream, so each N draws another disk state after a power
+	// cut.
 	for node, calls := range r.Calls {
 		for _, kind := range kinds {
 			for call := int64(1); call <= calls[kind]; call += int64(max(e.every, 1)) {
@@ -148,9 +156,9 @@ func (e *exhaust) statesAfter(kind swarm.Fault) uint64 {
 // trier executes the runs of one worker.
 type trier struct {
 	e    *exhaust
-	base plan.Plan
+	base plan.Plan // the fault-free run
 	enc  *json.Encoder
-	seen map[cut]bool
+	seen map[cut]bool // the states that this worker has tried
 }
 
 // cut identifies the state after a power cut: the same run up to the same event, and the
@@ -181,7 +189,8 @@ func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 		last.before = faults[0]
 	}
 	cuts := 0
-	// At the run's last power cut, stop if an earlier run has already reached the same state.
+	// Cut is called at each power cut, and returns whether the run continues. At the run's last
+	// power cut, stop if an earlier run has already reached the same state.
 	r, err := sim.Run(p, sim.Options{Cut: func(event int64, left uint64) bool {
 		if cuts++; cuts < len(faults) {
 			return true
@@ -192,6 +201,8 @@ func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 		return !known
 	}})
 	out := trial{Fault: faults[0].Kind.String(), Verdict: r.Verdict, Known: r.Known}
+	// A run that loses one packet reports how many later packets could be lost with it. Runs that
+	// lose two are counted under their own label.
 	switch {
 	case faults[0].Kind != swarm.Reset:
 	case len(faults) == 1:
@@ -217,6 +228,8 @@ func (t *trier) followUps(f plan.Fault, r *sim.Result) (second []plan.Fault) {
 	if f.Kind == swarm.Reset {
 		return t.pairs(f, r.Followed)
 	}
+	// With --twice, cut the power again at each file system call of the node's recovery, or at
+	// every Nth with --every. Calls are counted from At, which is just after the first cut.
 	for _, cut := range r.Cuts {
 		for call := int64(1); t.e.twice && call <= cut.Calls; call++ {
 			if call%int64(max(t.e.every, 1)) == 0 {
@@ -227,8 +240,9 @@ func (t *trier) followUps(f plan.Fault, r *sim.Result) (second []plan.Fault) {
 	return second
 }
 
-// pairs samples the packets to lose after f. If possible, half of them are between the
-// hosts that lost the first packet, where the retry happens.
+// pairs samples up to --pairs packets to lose after f. followed has an entry for each later packet,
+// which is true if the packet is between the same two hosts as the lost one. If possible, half of
+// the sample is of those, because the retry happens there.
 func (t *trier) pairs(f plan.Fault, followed []bool) []plan.Fault {
 	var near, far []plan.Fault
 	for i, same := range followed {
@@ -244,6 +258,7 @@ func (t *trier) pairs(f plan.Fault, followed []bool) []plan.Fault {
 		rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	}
 	total := min(max(t.e.pairs, 0), len(followed))
+	// Take half from near, rounded up, and more if far has too few.
 	nearCount := min(len(near), max(total-total/2, total-len(far)))
 	return slices.Concat(near[:nearCount], far[:total-nearCount])
 }

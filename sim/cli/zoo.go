@@ -42,7 +42,7 @@ type kill struct {
 	ID     string         `json:"id"`
 	Title  string         `json:"title"`
 	Killed bool           `json:"killed"`
-	Want   []string       `json:"want"`
+	Want   []string       `json:"want"`            // the expected checkers
 	First  *detection     `json:"first,omitempty"` // the first failure of any check
 	By     *detection     `json:"by,omitempty"`    // the first failure of an expected checker
 	Deaf   bool           `json:"deaf,omitempty"`  // By was found with assertions disabled
@@ -161,7 +161,8 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	return z.runDirected(stdout, mutants, root, dir, unmutated)
 }
 
-// runDirected runs each mutant with its own faults and settings.
+// runDirected runs each mutant with its own faults and settings. It fails if a mutant is not
+// killed, or if the mutants on average need far more seeds than their baselines (see slowdown).
 func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
 	pace, err := zoo.Pace(filepath.Join(root, "sim", "zoo"))
 	if err != nil {
@@ -178,6 +179,7 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir
 		if k.Killed {
 			k.retractIfUnrelated(m, unmutated)
 		}
+		// A mutant that no expected checker detected counts with all the seeds that it was allowed.
 		if known {
 			all.add(cmp.Or(k.Pace, maxSeeds), took)
 		}
@@ -286,8 +288,9 @@ func (k *kill) retractIfUnrelated(m zoo.Mutant, unmutated string) {
 	}
 }
 
-// seek builds the simulator with a mutant, and runs seeds until an expected checker or an
-// assertion fails.
+// seek builds the simulator with a mutant and runs up to maxSeeds seeds, recording the results in
+// k. It stops when an expected checker fails, or with --save when that has happened three times. It
+// also stops if an assertion fails before any kill, so that hunt can retry without assertions.
 func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) error {
 	overlay, err := m.Overlay(root, dir)
 	if err != nil {
@@ -298,6 +301,7 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) e
 		return err
 	}
 	defer os.Remove(binary)
+	// seeds counts the reports that were read, and times the kills among them.
 	start, seeds, times, simulated := time.Now(), 0, 0, int64(0)
 	var stderr strings.Builder
 	run := sweepOf(binary, m, fmt.Sprintf("1-%d", maxSeeds))
@@ -314,6 +318,8 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) e
 		var rep report
 		switch err := dec.Decode(&rep); {
 		case err != nil || rep.Verdict == "": // the end of the output, or the final summary
+			// A sweep with failing seeds exits with status 1, so that is an error only if it ended
+			// early.
 			if err := run.Wait(); err != nil && seeds < maxSeeds {
 				return fmt.Errorf("%w: %s", err, stderr.String())
 			}
@@ -337,6 +343,8 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) e
 			if z.save && times < 3 {
 				continue
 			}
+		// Another check failed. Go on, unless it is an assertion or panic that precedes any kill
+		// while assertions are still enabled.
 		case k.By != nil || k.Deaf || !zoo.Inside(s.Check):
 			continue
 		}

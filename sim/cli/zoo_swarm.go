@@ -45,8 +45,9 @@ func (r swarmResult) String() string {
 	return fmt.Sprintf("%-6s SURVIVED  %s: %d seeds", r.ID, r.Title, r.Seeds)
 }
 
-// consume reads reports until the budget is spent, or a seed fails that passes without
-// the mutant.
+// consume reads the reports of consecutive seeds from 1 into r. It stops when the CPU budget is
+// spent, or when a seed fails that passes without the mutant. The seed that exhausts the budget
+// does not count.
 func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnmutated func(seed uint64) bool) error {
 	for dec := json.NewDecoder(reports); ; {
 		var rep report
@@ -100,6 +101,8 @@ func (z *zooFlags) swarmAgainst(m zoo.Mutant, root, dir, unmutated string) (swar
 		return r, fmt.Errorf("%s: %w", m.ID, err)
 	}
 	defer os.Remove(binary)
+	// "work" is the worker of pawlsim sweep. With --nodes 0, each seed chooses the cluster size.
+	// The seed range is effectively endless, so the worker is killed below.
 	worker := exec.Command(binary, "work", "--once", "--nodes", "0", "--seeds", "1-1000000000", "--cpu-limit", z.swarm.String(), "--set", z.set)
 	reports, err := worker.StdoutPipe()
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 // Actor executes the operations of a workload, one at a time.
 type Actor actor.Actor
 
-// NewActor starts the client that has the given id in a workload.
+// NewActor starts the client that has the given id in a workload. turns decides when it starts each
+// operation, and watch checks what it observes.
 func NewActor(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, load workloads.Workload, watch Watcher, cfg Config) *Actor {
 	return (*Actor)(actor.New(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, load, watch, cfg.internal()))
 }
@@ -33,5 +34,6 @@ func (a *Actor) Rest(resting bool) { (*actor.Actor)(a).SetPaused(resting) }
 // GiveUp ends the operation in progress as unknown.
 func (a *Actor) GiveUp() { (*actor.Actor)(a).GiveUp() }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. The simulation kernel calls it for the actor's scheduled
+// events.
 func (a *Actor) Happen(what kernel.What, arg uint64) { (*actor.Actor)(a).Happen(what, arg) }

@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The special timestamps of ListOffsets.
+// The special timestamps of ListOffsets. Greatest selects the record with the highest timestamp.
 const (
 	Latest   = kafka.Latest
 	Earliest = kafka.Earliest
@@ -37,7 +37,8 @@ var (
 // Session is a connection to one node that reconnects on demand.
 type Session kafka.Session
 
-// NewSession returns a session that has not connected.
+// NewSession returns a session that has not connected. patience is the timeout for a connection or
+// a response, and broken is called with a description of each protocol violation.
 func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.Host, patience time.Duration, broken func(string)) *Session {
 	return (*Session)(kafka.NewSession(k, net, client, from, to, patience, broken))
 }
@@ -52,7 +53,8 @@ func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) 
 	(*kafka.Session)(s).AskUnless(stale, req, kafka.Answer(answer))
 }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. The simulation kernel calls it for the session's scheduled
+// events.
 func (s *Session) Happen(what kernel.What, arg uint64) { (*kafka.Session)(s).Happen(what, arg) }
 
 // Opened implements simnet.Peer.
@@ -67,12 +69,14 @@ func (s *Session) Closed(c simnet.ConnID, why simnet.Reason) { (*kafka.Session)(
 // Cluster is a client's metadata cache and its connections, one per node, opened on demand.
 type Cluster kafka.Cluster
 
-// NewCluster returns a client that knows only the nodes' addresses.
+// NewCluster returns a client that knows only the nodes' addresses. patience is the timeout for a
+// connection, a response or a leader, and broken is as in NewSession.
 func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, patience time.Duration, broken func(string)) *Cluster {
 	return (*Cluster)(kafka.NewCluster(k, net, client, from, nodes, patience, broken))
 }
 
-// Inspect describes a group and fetches its offsets for the first partitions of a topic.
+// Inspect describes a group and fetches its offsets for the first partitions of a topic. It passes
+// the result to done, with ok false if a request failed.
 func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalogue, done func(found Census, ok bool)) {
 	(*kafka.Cluster)(c).Inspect(group, topic, partitions, (*kafka.Catalogue)(catalogue), func(d kafka.GroupDescription, ok bool) { done(newCensus(d), ok) })
 }
@@ -94,7 +98,8 @@ func (c *Cluster) AskNode(node int, req kmsg.Request, answer Answer) {
 	(*kafka.Cluster)(c).AskNode(node, req, kafka.Answer(answer))
 }
 
-// AskLeader sends a request to a partition's leader.
+// AskLeader sends a request to a partition's leader. stale is as in Session.AskUnless, and may be
+// nil.
 func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, answer Answer) {
 	(*kafka.Cluster)(c).AskLeader(p, stale, req, kafka.Answer(answer))
 }
@@ -127,7 +132,7 @@ func (c *Cluster) DeleteGroup(group string, done func(code int16)) {
 	(*kafka.Cluster)(c).DeleteGroup(group, done)
 }
 
-// Answer receives a response or one of the errors above.
+// Answer is a callback that receives a response, or ErrNotSent, ErrNoAnswer or ErrProtocol.
 type Answer kafka.Answer
 
 // NewTopic describes a topic to create.
@@ -139,10 +144,10 @@ func (t *NewTopic) Request() *kmsg.CreateTopicsRequest { return (*kafka.NewTopic
 // Watcher checks what clients observe beyond the results of their operations.
 type Watcher kafka.Watcher
 
-// Catalogue numbers the partitions of all topics that members can own.
+// Catalogue gives each partition that a group member can own a single number across all topics.
 type Catalogue kafka.Catalogue
 
-// NewCatalogue returns a catalogue with its first topic.
+// NewCatalogue returns a catalogue with the id of its first topic. name resolves topic ids.
 func NewCatalogue(first [16]byte, name func(id [16]byte) string) *Catalogue {
 	return (*Catalogue)(kafka.NewCatalogue(first, name))
 }
@@ -152,7 +157,7 @@ func (c *Catalogue) Number(topic [16]byte, index int32) int32 {
 	return (*kafka.Catalogue)(c).Number(topic, index)
 }
 
-// Portrait is the description of a member.
+// Portrait is the description of a consumer group member, including its assignment.
 type Portrait kafka.MemberDescription
 
 // CreateTopic retries until the topic exists, and then calls done.
@@ -166,12 +171,13 @@ func AnswerMark(api kmsg.Key, code int16) string { return kafka.AnswerMark(api, 
 // Errors returns the non-zero error codes of a response, in order.
 func Errors(resp kmsg.Response) (codes []int16) { return kafka.Errors(resp) }
 
-// FetchOffset returns the request for a group's committed offset of a partition.
+// FetchOffset returns the OffsetFetch request for one partition. of is the name of the group.
 func FetchOffset(of string, p history.Partition) *kmsg.OffsetFetchRequest {
 	return kafka.FetchOffset(of, p)
 }
 
-// CommittedIn decodes a response to FetchOffset.
+// CommittedIn decodes a response to FetchOffset into the committed offset, its metadata string and
+// the error code. ok is false if the response is not about one partition.
 func CommittedIn(r *kmsg.OffsetFetchResponse) (at int64, text string, code int16, ok bool) {
 	return kafka.CommittedIn(r)
 }

@@ -15,7 +15,8 @@ import (
 const (
 	maxFileBytes = 64 << 20
 	maxMinutes   = 5 * 366 * 24 * 60
-	// maxLoad clips peaks at 1,000 times the mean, which bounds the cost of simulating them.
+	// maxLoad, in thousandths of the mean, clips peaks at 1,000 times the mean. That bounds the
+	// cost of simulating them.
 	maxLoad = 1000 * 1000
 )
 
@@ -43,6 +44,7 @@ func Read(r io.Reader) ([]int64, error) {
 	return resample(rows, seconds)
 }
 
+// resample converts rows to the result of Read. seconds holds the Unix time of each row.
 func resample(rows []row, seconds []int64) ([]int64, error) {
 	first, minutes := slices.Min(seconds), span(seconds)/60
 	if minutes < 1 || minutes > maxMinutes {
@@ -50,11 +52,13 @@ func resample(rows []row, seconds []int64) ([]int64, error) {
 	}
 	minutes += max(minutes/int64(len(rows)-1), 1) // the last value lasts for a mean interval
 	values, counts := make([]float64, minutes), make([]int32, minutes)
+	// Keep the running mean of each minute's rows.
 	for i, row := range rows {
 		at := (seconds[i] - first) / 60
 		counts[at]++
 		values[at] += (row.value - values[at]) / float64(counts[at])
 	}
+	// A minute without a row repeats the previous one. Minute 0 always has a row.
 	mean := 0.0
 	for i := range values {
 		if counts[i] == 0 {

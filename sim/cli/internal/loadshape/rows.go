@@ -17,8 +17,8 @@ type row struct {
 	value     float64
 }
 
-// delimiter guesses the CSV field separator. It inspects the last row, because headers may
-// contain any punctuation.
+// delimiter guesses the CSV field separator. It inspects the last row, because headers may contain
+// any punctuation. A tab after a comma is only padding.
 func delimiter(text string) rune {
 	last := ""
 	for line := range strings.Lines(text) {
@@ -35,6 +35,7 @@ func delimiter(text string) rune {
 	return ','
 }
 
+// missingValues are the spellings of an absent value, in lower case. Such rows are skipped.
 var missingValues = []string{"", "nan", "null", "na", "n/a", "#n/a", "none", "undefined", "-"}
 
 // parseRows uses the first two columns, unless a header names a time or a value column.
@@ -54,8 +55,10 @@ func parseRows(text string) (rows []row, err error) {
 		line, _ := reader.FieldPos(0)
 		timestamp, number := field(fields, timeColumn), field(fields, valueColumn)
 		switch {
-		case timestamp == "" && number == "":
+		case timestamp == "" && number == "": // an empty row
 		case len(rows) == 0 && strings.IndexAny(timestamp, "0123456789") != 0:
+			// This is a header. By default, the value follows the time, or comes first if the time
+			// is the last column.
 			timeColumn = column(fields, 0, "timestamp", "time", "date", "datetime")
 			valueColumn = column(fields, (timeColumn+1)%max(len(fields), 2), "value")
 		case len(fields) <= max(timeColumn, valueColumn):
@@ -87,9 +90,11 @@ func column(header []string, fallback int, names ...string) int {
 	return fallback
 }
 
+// commaGroups matches a number that may use commas as thousands separators, such as 1,234.5.
 var commaGroups = regexp.MustCompile(`^[1-9]\d{0,2}(,\d{3})+(\.\d*)?$`)
 
-// parseNumber accepts 1,234.5 and 1.234,5. decimalComma decides what 1,234 means.
+// parseNumber parses a finite, non-negative number in either the form 1,234.5 or 1.234,5. The text
+// 1,234 is ambiguous: it means 1.234 if decimalComma is set, and otherwise 1234.
 func parseNumber(text string, decimalComma bool) (float64, bool) {
 	if commaGroups.MatchString(text) && (!decimalComma || strings.Contains(text, ".")) {
 		text = strings.ReplaceAll(text, ",", "")

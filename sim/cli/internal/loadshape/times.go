@@ -15,9 +15,12 @@ var (
 	}
 )
 
-// parseTimes returns Unix seconds. One date format must fit all rows. If day and month
-// could be swapped, it takes the reading with the shorter span.
+// parseTimes returns each row's timestamp in Unix seconds. One date layout must fit all rows. If
+// several do, as when day and month could be swapped, it takes the one that gives the shortest time
+// span.
 func parseTimes(rows []row) (best []int64, err error) {
+	// furthest is the greatest number of leading rows that any layout has parsed. If no layout
+	// parses all, the row at that index is reported.
 	furthest := 0
 	for _, date := range dateLayouts {
 		var seconds []int64
@@ -39,9 +42,12 @@ func parseTimes(rows []row) (best []int64, err error) {
 	return best, nil
 }
 
+// parseTime parses a Unix time, or a date in dateLayout followed by any of the timeLayouts.
 func parseTime(text, dateLayout string) (seconds int64, ok bool) {
 	if v, err := strconv.ParseFloat(text, 64); err == nil && v >= 0 && v < 1e20 {
-		for v >= 1e11 { // milliseconds, microseconds or nanoseconds
+		// As seconds, this would be after the year 5000, so the unit is milliseconds, microseconds
+		// or nanoseconds.
+		for v >= 1e11 {
 			v /= 1000
 		}
 		return int64(v), true
