@@ -97,6 +97,7 @@ func liveSettings(run *swarm.Config) []liveSetting {
 		live("pawl.scrub.bytes.per.second", "", 0, 1<<20),
 		live("pawl.scrub.interval.ms", "", 1000, 5000),
 		live("producer.id.expiration.ms", "", math.MaxInt32-1, math.MaxInt32),
+		live("replica.alter.log.dirs.io.max.bytes.per.second", "", 200_000, huge),
 	}
 }
 
