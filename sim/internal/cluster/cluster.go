@@ -37,7 +37,8 @@ type Cluster struct {
 	Net      *simnet.Net
 	Machines []*Machine
 	Clocks   WallClocks
-	// Check is the model of what the nodes must hold. It keeps the first violation.
+	// Check is the replication checker, a model of what the nodes must hold. All parts of the simulator
+	// report violations to it, and it keeps the first.
 	Check *replication.Checker
 	// Camera records the timeline. It may be nil, which most of its methods accept.
 	Camera *film.Camera
@@ -51,7 +52,8 @@ type Cluster struct {
 	Observers []Observer
 	// Notifications are what the webhook has received.
 	Notifications []health.Notification
-	Taps          []Tap
+	// Taps see every node's input, responses and log lines.
+	Taps []Tap
 	// SASL, if set, adds the SASLListener and opens the peer listener to clients. It returns
 	// the authentication of a new connection to either.
 	SASL func(m *Machine, conn uint64, peerListener bool) *transport.SASL
@@ -80,8 +82,8 @@ type Cluster struct {
 
 	brokerConfig    metadata.BrokerConfig // the same on every node
 	steps           int64                 // of all nodes
-	sweepEvery      int64                 // steps of one node; 0 unless CheckIncrementally was called
-	quorumRecovered bool                  // by Machine.RecoverQuorum
+	sweepEvery      int64                 // steps between a node's full checks; 0 without CheckIncrementally
+	quorumRecovered bool                  // Machine.RecoverQuorum was called
 	livenessWaived  bool                  // LivenessWaived has returned true because of a fault
 	lastCopyWiped   bool                  // a replaced disk held the only copy of a partition
 }
@@ -134,7 +136,8 @@ func (c *Cluster) NodeIDs() (ids []metadata.NodeID) {
 // Count records that an event has happened.
 func (c *Cluster) Count(event string) { c.Counts[event]++ }
 
-// Disturb records that every node may be unreachable or slow for a while.
+// Disturb records that every node may be unreachable or slow for a while. It injects nothing; checkers use
+// Machine.DisturbedUntil to excuse such behaviour.
 func (c *Cluster) Disturb(d time.Duration) {
 	for _, m := range c.Machines {
 		m.DisturbedUntil = max(m.DisturbedUntil, c.Kernel.Now().Add(d))

@@ -9,12 +9,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// AwaitConvergence waits until all nodes agree on the metadata, the quorum and every log.
+// AwaitConvergence runs the simulation until all nodes agree on the metadata, the quorum and every log. If
+// that takes longer than HealLimit, it sets Stuck, unless the run has ended or the last copy of a partition
+// is corrupt.
 func (c *Cluster) AwaitConvergence() {
 	if c.DataLost() || c.Failed() {
 		return
 	}
 	difference := ""
+	// The condition leaves the first difference that it finds in difference. Check.Apart compares the nodes'
+	// metadata and logs.
 	if !c.RunUntil(HealLimit, func() bool {
 		if !c.AllServing() {
 			difference = "a node is fenced or not ready"
@@ -35,6 +39,8 @@ const maxEntriesPerStep = 50
 // member exactly once, with its current incarnation.
 func (c *Cluster) quorumDifference() string {
 	members := c.Machines[0].Node.Quorum().Members()
+	// The number of voters must be the configured one, unless the run has clients that change the voters
+	// (Operators or Hasty).
 	if c.Config.Operators == 0 && c.Config.Hasty == 0 && int64(len(c.Machines[0].Voters())) != c.Config.Voters {
 		return fmt.Sprintf("the quorum is %v, want %d voters", members, c.Config.Voters)
 	}
@@ -51,6 +57,8 @@ func (c *Cluster) quorumDifference() string {
 		if own := q.Members(); !slices.Equal(own, members) {
 			return fmt.Sprintf("the quorum is %v on n1 and %v on %s", members, own, m.Name)
 		}
+		// An incarnation identifies a node's data directory. After a disk replacement the quorum lists the
+		// node twice for a while.
 		self := func(x quorum.Member) bool { return metadata.NodeID(x.Node) == m.NodeID() }
 		if i := slices.IndexFunc(members, self); i < 0 || members[i].Incarnation != q.Incarnation() || slices.ContainsFunc(members[i+1:], self) {
 			return fmt.Sprintf("the quorum is %v, but %s is incarnation %d", members, m.Name, q.Incarnation())

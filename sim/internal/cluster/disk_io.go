@@ -12,15 +12,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// diskIO runs the disk jobs of one process. It runs everything in a queue at one instant
-// and delivers the results later. The power may fail at any file-system call.
+// diskIO runs the disk jobs of one process. Each disk has a queue per job.Lane (class of jobs), whose jobs
+// run and complete in order. Jobs of the lane job.Reads are unordered and bypass the queues.
+//
+// Storage code runs within one simulated instant. Latency is simulated by timers before it runs and before
+// its results are delivered; Machine.fire dispatches those timers to the methods here. The power may fail at
+// any file-system call.
 type diskIO struct {
 	m           *Machine
-	stores      []*job.Holder // by job.Dir
-	queues      []ioQueue     // one per disk and lane, except job.Reads, which is unordered
-	queuedReads []job.Job
-	reads       map[uint64]job.Result // completed and not delivered
-	lastID      uint64                // of a read or a commit group
+	stores      []*job.Holder         // by job.Dir
+	queues      []ioQueue             // by ioQueue.id
+	queuedReads []job.Job             // submitted and not run, oldest first
+	reads       map[uint64]job.Result // results of reads that are not delivered, by id
+	lastID      uint64                // the latest id given to a read or a commit group
 }
 
 // ioQueue is one queue of jobs, with the state of its worker.
@@ -28,11 +32,11 @@ type ioQueue struct {
 	job.Queue
 	dir          job.Dir
 	lane         job.Lane
-	scheduled    bool         // runQueue will be called
-	running      bool         // the results of the last jobs are not delivered
-	commits      []*commit    // in flight, oldest first
-	completions  []completion // in the order of delivery
-	lastDelivery clock.Instant
+	scheduled    bool          // runQueue will be called
+	running      bool          // the results of the last jobs are not delivered
+	commits      []*commit     // in flight, oldest first
+	completions  []completion  // in the order of delivery
+	lastDelivery clock.Instant // when the newest completion is due
 }
 
 // completion is results that wait to be delivered to the node. ofCommit says that they are a commit
@@ -42,8 +46,9 @@ type completion struct {
 	ofCommit bool
 }
 
-// commit is a commit group in flight. Its three steps (begin, sync, finish) are separate events, so that
-// faults can occur between them.
+// commit is a commit group in flight: appends that share one sync. Its three steps are separate events, so
+// that faults can occur between them. Begin writes the segments, sync makes them durable, and finish commits
+// the group to the journal.
 type commit struct {
 	id     uint64
 	group  *job.Flight
@@ -52,7 +57,8 @@ type commit struct {
 
 func (q *ioQueue) canFinish() bool { return len(q.commits) > 0 && q.commits[0].synced }
 
-// id is the queue's position in diskIO.queues.
+// id is the queue's position in diskIO.queues. The value of job.Reads is the number of lanes before it,
+// which is the number of queues per disk.
 func (q *ioQueue) id() uint64 { return uint64(q.dir)*uint64(job.Reads) + uint64(q.lane) }
 
 func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
@@ -71,7 +77,7 @@ func (d *diskIO) busy() bool {
 	return len(d.queuedReads) > 0 || slices.ContainsFunc(d.queues, func(q ioQueue) bool { return !q.Idle() || len(q.completions) > 0 })
 }
 
-// Submit implements broker.Disk.
+// Submit queues a job, which may be wrapped with the directory that it is for. It implements broker.Disk.
 func (d *diskIO) Submit(addressed job.Job) {
 	m := d.m
 	dir, j := job.Unwrap(addressed)
@@ -104,13 +110,17 @@ func (d *diskIO) delay() time.Duration {
 	return delay + max(0, m.DiskHungUntil.Sub(now))
 }
 
+// readDelay draws the latency of a read and extends Machine.readUntil, until which a late Fetch response is
+// excused.
 func (d *diskIO) readDelay() time.Duration {
 	delay := d.delay()
 	d.m.readUntil = max(d.m.readUntil, d.m.cluster.Kernel.Now().Add(delay))
 	return delay
 }
 
-// runQueue begins the commit groups at the head of a queue, or runs its jobs together.
+// runQueue runs the queued jobs. In the log lane, appends at the head of the queue become commit groups that
+// overlap in time, if job.Begin finds that worthwhile. Any other jobs run together in one call, but only
+// when no commit group is in flight; until then q.RunsAlone puts them back in the queue.
 func (d *diskIO) runQueue(q *ioQueue) {
 	q.scheduled = false
 	jobs := q.Take()
@@ -125,6 +135,8 @@ func (d *diskIO) runQueue(q *ioQueue) {
 		}
 		d.lastID++
 		q.commits = append(q.commits, &commit{id: d.lastID, group: group})
+		// Began puts the remaining jobs back. Early results tell the node that appends are readable,
+		// although they are not durable yet.
 		q.Began(group.Large(), rest)
 		if early := group.Early(); len(early) > 0 {
 			d.m.cluster.Count("append shown early")
@@ -191,12 +203,15 @@ func (d *diskIO) run(dir job.Dir, jobs []job.Job) (results []job.Result, ok bool
 	return results, true
 }
 
-// call runs storage code, and reports whether the process has survived it.
+// call runs storage code f on a disk, and reports whether the process has survived it: f may panic or meet a
+// power cut. what, lane and jobs describe the call in the trace.
 func (d *diskIO) call(what string, dir job.Dir, lane job.Lane, jobs int, f func()) bool {
 	m, c := d.m, d.m.cluster
 	disk, drive := m.DiskAt(dir), &m.drives[dir]
 	before := failedSyncs(disk)
 	m.guard(f)
+	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.
+	// The checker is told that unsynced writes may be lost.
 	if drive.syncFailedAt == 0 && failedSyncs(disk) > before {
 		if !drive.failed {
 			drive.syncFailedAt = max(c.Kernel.Now(), m.DiskHungUntil) // the node cannot learn of it earlier
@@ -230,6 +245,7 @@ func (d *diskIO) complete(q *ioQueue, done completion) {
 	d.m.after(q.lastDelivery.Sub(k.Now()), whatResults, q.id())
 }
 
+// deliver gives the node the results of the queue's oldest completion, unless the process ends meanwhile.
 func (d *diskIO) deliver(q *ioQueue) {
 	done := q.completions[0]
 	q.completions = q.completions[1:]
@@ -252,6 +268,8 @@ func (d *diskIO) deliver(q *ioQueue) {
 func (d *diskIO) checkRecovery(dir job.Dir, r *storage.Recovered) {
 	m, c := d.m, d.m.cluster
 	drive := &m.drives[dir]
+	// The store must find the clean-shutdown marker if the previous process closed it and no disk error has
+	// occurred since. It may also find the marker after a Close that did not complete.
 	closed, markerReadable := m.afterCleanStop && drive.wasClosed, diskErrors(m.DiskAt(dir)) == drive.errorsAtBoot
 	c.Check.DirRecovered(m.Index, dir, r, closed && markerReadable, drive.storeClosing || closed)
 	drive.storeClosing = false

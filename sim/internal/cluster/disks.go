@@ -51,6 +51,7 @@ func (m *Machine) initDrives() {
 		}
 		m.drives[dir].id = m.newDirID(job.Dir(dir))
 	}
+	// With Disks.Late the first process has only the first disk. The others are added at the next start.
 	if cfg := &m.cluster.Config; len(m.drives) > 1 && cfg.Disks.Late == 1 && !m.cluster.MetadataOnly() {
 		m.drives[1].next = Unconfigured
 	}
@@ -61,6 +62,8 @@ func (c *Cluster) MetadataOnly() bool {
 	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1 && c.Config.Cleanup.Upgrade == 0
 }
 
+// newDirID returns a directory id that is unique by node, position and generation, so that a replacement
+// disk gets a new one.
 func (m *Machine) newDirID(dir job.Dir) (id metadata.DirID) {
 	id[0], id[1] = byte(m.NodeID()), byte(dir)
 	binary.BigEndian.PutUint64(id[8:], m.Generation)
@@ -118,7 +121,8 @@ func (m *Machine) killDisks() {
 	}
 }
 
-// crashDisks discards a random part of what is not synced.
+// crashDisks applies a power cut to the disks, which discards a random part of what is not synced.
+// CrashVariant goes in the high half of the random stream's index, so that each variant has its own outcome.
 func (m *Machine) crashDisks() {
 	m.cluster.Check.Unsynced(m.Index)
 	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+m.CrashVariant<<32)
@@ -154,8 +158,10 @@ func (m *Machine) ReplaceOneDisk(dir job.Dir) {
 // the disk usable again.
 func (m *Machine) SetPresence(dir job.Dir, p Presence) { m.drives[dir].next = p }
 
-// configureDirs adds the disks to the configuration of a process that starts, and returns how many
-// it has. An old release has one, without an id.
+// configureDirs adds the disks to the configuration of a process that starts, resets their per-process
+// state, and returns how many the process has. A machine with one disk, or with an old release, gets a
+// single directory without an id. If a disk is missing, configureDirs schedules the restart that brings it
+// back.
 func (m *Machine) configureDirs(cfg *broker.Config) int {
 	configured := len(m.drives) > 1 && !m.OldRelease
 	if configured {
@@ -163,9 +169,12 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 	}
 	for dir, disk := range m.Disks {
 		d := &m.drives[dir]
+		// Once one disk is left out of log.dirs, so are all later ones. The first is always used.
 		if configured = configured && d.next != Unconfigured; !configured && dir > 0 {
 			d.next = Unconfigured
 		}
+		// Start the new process's state: it finds the disk as planned, and by default its successor will
+		// find it usable.
 		d.found, d.next, d.wasClosed, d.closed = d.next, Usable, d.closed, false
 		d.failed, d.syncFailedAt, d.errorsAtBoot = d.found == Unusable || d.found == Unidentified, 0, diskErrors(disk)
 		if dir == 0 || !configured {
@@ -215,7 +224,8 @@ func (m *Machine) restartForDisks() {
 	}
 }
 
-// dirOf returns the disk that has a directory id, as an image assigns it to a replica.
+// dirOf returns the disk that has a directory id, if any. In the metadata, the zero id stands for a node's
+// first disk.
 func (m *Machine) dirOf(id metadata.DirID) (job.Dir, bool) {
 	if id == (metadata.DirID{}) {
 		return 0, true

@@ -57,7 +57,7 @@ func (m *Machine) Happen(what kernel.What, arg uint64) {
 		m.boot()
 	case what == whatResume:
 		m.resume()
-	case m.Node == nil:
+	case m.Node == nil: // no process runs
 	case m.Paused():
 		m.heldTimers = append(m.heldTimers, timer{what, arg})
 	default:
@@ -65,6 +65,8 @@ func (m *Machine) Happen(what kernel.What, arg uint64) {
 	}
 }
 
+// fire handles a timer of the running process. n is the parameter that was passed to after: the id of a
+// queue, a commit group, a read, a connection or a peer link.
 func (m *Machine) fire(what kernel.What, n uint64) {
 	switch what {
 	case whatRunQueue:
@@ -80,6 +82,7 @@ func (m *Machine) fire(what kernel.What, n uint64) {
 	case whatReadDone:
 		m.io.deliverRead(n)
 	case whatWake:
+		// Timers cannot be cancelled, so one that a later m.wakeAt has replaced is ignored here.
 		if m.wakeAt <= m.cluster.Kernel.Now() {
 			m.wake()
 		}
@@ -115,7 +118,8 @@ const (
 	closed
 )
 
-// arrive handles a network event, or holds it while the process is paused.
+// arrive handles a network event. It holds the event while the process is paused, and also while earlier
+// events are still held, to keep their order.
 func (m *Machine) arrive(a arrival) {
 	if m.Paused() || len(m.heldArrivals) > 0 {
 		m.heldArrivals = append(m.heldArrivals, a)
@@ -180,7 +184,8 @@ func (m *Machine) Offer(ev broker.Event) {
 	}
 }
 
-// step gives the node an event and checks it afterwards.
+// step gives the node an event and checks it afterwards. The checker, the taps and the timeline (Camera) see
+// the event first. The process may have ended when step returns.
 func (m *Machine) step(ev broker.Event) {
 	if m.Node == nil {
 		return
@@ -204,7 +209,9 @@ func (m *Machine) step(ev broker.Event) {
 	c.inspect(m, ev)
 }
 
-// jobDone follows the state of a disk through the results of its jobs.
+// jobDone updates the state of a disk from the result of a job. A fatal error on any disk but the first
+// takes only that directory offline: an injected fault must explain it, and a restart is scheduled to bring
+// it back.
 func (m *Machine) jobDone(r *job.Result) {
 	d := &m.drives[r.Dir]
 	if _, ok := r.Job.(job.Close); ok {
@@ -220,7 +227,8 @@ func (m *Machine) jobDone(r *job.Result) {
 // syncFailureLimit bounds how long a node keeps using a disk after a failed sync.
 const syncFailureLimit = time.Second
 
-// afterStep ends the process if the node has stopped, and otherwise sets its timer.
+// afterStep ends the process if the node has stopped. Otherwise it checks that the node has given up any
+// disk whose sync failed, notes a completed start, and sets the timer for the node's next wake-up.
 func (m *Machine) afterStep() {
 	if m.Node == nil {
 		return
@@ -231,17 +239,20 @@ func (m *Machine) afterStep() {
 	}
 	c := m.cluster
 	for dir := range m.drives {
+		// The limit runs from the failed sync, or from the end of a fault that delays the node's reaction.
 		if at := m.drives[dir].syncFailedAt; at > 0 && c.Kernel.Now().Sub(max(at, m.DiskHungUntil, m.DiskSlowUntil, m.PausedUntil)) > syncFailureLimit {
 			c.Check.Violate("a node whose sync failed stops", "%s still uses disk %d after %v", m.Name, dir, syncFailureLimit)
 		}
 	}
 	if m.Serving() {
 		m.failedStarts = 0
+		// Record how many file-system calls the recovery from the last power cut took.
 		if m.recoveringFrom > 0 {
 			c.PowerCuts[m.recoveringFrom-1].Calls = m.Disk.Stats().Calls - m.callsAtPowerCut
 			m.recoveringFrom = 0
 		}
 	}
+	// NextWake is a reading of the node's own clock, which m.clock.due converts to simulated time.
 	if at := m.Node.NextWake(); at != clock.Never {
 		if due := max(m.clock.due(at), c.Kernel.Now()); due < m.wakeAt {
 			m.wakeAt = due

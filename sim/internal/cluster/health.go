@@ -129,9 +129,9 @@ func (c *Cluster) OffsetsCorrupt() bool {
 	return false
 }
 
-// HoldsLastCopy reports whether no other node has all committed records of one of this
-// node's partitions. Lossy topics do not count, nor do replicas that are offline
-// although the metadata does not say so yet.
+// HoldsLastCopy reports whether one of this node's partitions has no other replica with all committed
+// records. Such a replica is in the ISR or the ELR, still has its disk, and is not offline, whether or not
+// the metadata says so yet. Lossy topics are ignored.
 func (m *Machine) HoldsLastCopy() bool {
 	c := m.cluster
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
@@ -188,7 +188,8 @@ func (c *Cluster) TraceState() {
 	}
 }
 
-// HealsFiles reports whether the cluster must heal one node's corrupted files without an operator.
+// HealsFiles reports whether the cluster must heal one node's corrupted files without an operator. That
+// needs other nodes, corruption that cannot hit them all (Config.Ruin), and the feature level for repairs.
 func (c *Cluster) HealsFiles() bool {
 	return len(c.Machines) > 1 && c.Config.Ruin == 0 && c.Check.Newest().FeatureLevel() >= metadata.LevelRecovery
 }

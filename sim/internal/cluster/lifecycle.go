@@ -24,7 +24,7 @@ import (
 const (
 	// DiskReplaced counts the corrupted disks that were replaced.
 	DiskReplaced = "operator replaced a disk"
-	// maxFailedStarts is how often a node is started on a corrupted disk in vain.
+	// maxFailedStarts is the number of consecutive failed starts after which a corrupted disk is given up.
 	maxFailedStarts = 8
 	// shutdownLimit bounds a controlled shutdown when other nodes can take over.
 	shutdownLimit = 3 * time.Second
@@ -41,6 +41,8 @@ func (m *Machine) boot() {
 		return
 	}
 	c := m.cluster
+	// Tell the checkers that the cluster was disturbed until now, and that the new process may believe its
+	// wall clock, since it cannot detect a jump from before its start.
 	c.Disturb(0)
 	c.Clocks.trust(m)
 	m.Generation++
@@ -58,7 +60,7 @@ func (m *Machine) boot() {
 	}
 	m.server.listen(simnet.ClientPort)
 	if len(c.Machines) > 1 {
-		m.clock.local = clock.Instant(m.stream("clock").Int64N(int64(time.Hour)))
+		m.clock.local = clock.Instant(m.stream("clock").Int64N(int64(time.Hour))) // so that nodes' readings differ
 		m.peers = &peers{m: m, rng: m.stream("peers")}
 		env.Peers = m.peers
 		m.server.listen(simnet.PeerPort)
@@ -88,7 +90,8 @@ func diskErrors(disk *simdisk.Disk) (n int64) {
 	return n
 }
 
-// checkExit checks that a request or an injected fault explains why the node stopped.
+// checkExit checks that a request or an injected fault explains why the node stopped. A case without a body
+// is an allowed reason.
 func (m *Machine) checkExit(reason error) {
 	switch c := m.cluster; {
 	case reason == nil && m.Stopping:
@@ -99,6 +102,8 @@ func (m *Machine) checkExit(reason error) {
 	case m.OldRelease && errors.Is(reason, metadata.ErrUnsupportedLevel): // it started while the level was being raised
 		c.Count("upgrade: old release rejected")
 	case strings.HasPrefix(reason.Error(), "disk: all of log.dirs are offline"):
+		// This is right only if the first disk takes no replicas and every other one has failed or is not
+		// configured.
 		if !c.MetadataOnly() || slices.ContainsFunc(m.drives[1:], func(d drive) bool { return !d.failed && d.found != Unconfigured }) {
 			c.Check.Violate("a failed disk affects only its replicas", "%s stopped: %v", m.Name, reason)
 		}
@@ -107,12 +112,14 @@ func (m *Machine) checkExit(reason error) {
 	}
 }
 
-// checkDiskFailure checks that an injected fault explains why a node has given up a disk.
+// checkDiskFailure checks that an injected fault explains why a node has given up a disk, and that the fault
+// is not one that the node must survive.
 func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
 	var pathErr *fs.PathError
 	switch c := m.cluster; {
 	case errors.As(reason, new(*storage.DamageError)):
 		c.Count("stopped over damage")
+		// Corruption may stop a node only if it was injected and the cluster cannot repair it.
 		switch {
 		case m.Corrupted && !c.HealsFiles():
 		case m.Corrupted, c.Check.WasAltered(m.Index):
@@ -124,6 +131,7 @@ func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
 		c.Check.Violate("a read error affects only its log", "%s stopped: %v", m.Name, reason)
 	case errors.Is(reason, storage.ErrNoSpace) && !strings.HasPrefix(reason.Error(), "disk: recover"):
 		c.Check.Violate("a serving node survives a full disk", "%s stopped: %v", m.Name, reason)
+	// The valid causes: an I/O error injected during this process, corruption, or a full disk at startup.
 	case diskErrors(m.DiskAt(dir)) > m.drives[dir].errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
 		c.Count("stopped over a disk error")
 	default:
@@ -151,6 +159,7 @@ func (m *Machine) exit(reason error) {
 		m.killDisks()
 	}
 	if errors.Is(reason, broker.ErrSuperseded) {
+		// The quorum was recovered without this node, so the operator discards its metadata log.
 		m.rejoin()
 	}
 	// A node that keeps failing on a corrupted disk gets a new disk if other nodes can refill it.
@@ -158,6 +167,7 @@ func (m *Machine) exit(reason error) {
 	switch {
 	case m.failedStarts < maxFailedStarts || !m.Corrupted:
 		m.scheduleBoot()
+	// Config.Ruin means that corruption may hit the other nodes too.
 	case len(c.Machines) > 1 && c.Config.Ruin == 0:
 		c.Count(DiskReplaced)
 		c.lastCopyWiped = c.lastCopyWiped || m.HoldsLastCopy()
@@ -172,6 +182,7 @@ func (m *Machine) exit(reason error) {
 func (m *Machine) endProcess(why string) {
 	c := m.cluster
 	if m.Node != nil {
+		// Run the full check of all its partitions.
 		c.Check.Table(m.Index, m.Node.Table())
 	}
 	for _, o := range c.Observers {
@@ -192,7 +203,9 @@ func (m *Machine) scheduleBoot() {
 	m.MinDowntime = 0
 }
 
-// PowerOff cuts the power. The machine boots again after a while.
+// PowerOff cuts the power, and the machine boots again after a while. It does nothing if no process runs,
+// unless a disk has already met a power cut. It records the cut in Cluster.PowerCuts, and aborts the run if
+// Cluster.OnPowerCut says so.
 func (m *Machine) PowerOff() {
 	if m.Node == nil && !m.powerLost() {
 		return
@@ -264,7 +277,8 @@ func (m *Machine) Release() {
 	}
 }
 
-// RestartCleanly shuts the node down and waits until it serves again. Faults must be off.
+// RestartCleanly shuts the node down and runs the simulation until it serves again. It sets Cluster.Stuck if
+// either takes too long, and checks that the new process finds no leftover files. Faults must be off.
 func (m *Machine) RestartCleanly() {
 	const leftover = "storage: leftover file removed" // a coverage point of recovery
 	c := m.cluster
@@ -287,7 +301,8 @@ func (m *Machine) RestartCleanly() {
 	if !c.RunUntil(HealLimit, func() bool { return m.dead || m.Serving() }) && !c.Ended() {
 		c.Stuck = m.Name + " did not start after a clean shutdown"
 	}
-	if c.Reached[leftover] > leftovers && m.Generation == next { // a failed start may leave files
+	// Only the first start after the shutdown is checked, since a failed start may leave files.
+	if c.Reached[leftover] > leftovers && m.Generation == next {
 		c.Check.Violate("clean shutdown leaves no orphaned files", "%s removed some when it started", m.Name)
 	}
 	if m.Node != nil {

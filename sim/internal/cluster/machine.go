@@ -61,11 +61,11 @@ type Machine struct {
 	CommitDelay                  time.Duration // added to the sync of each commit group
 	MinDowntime                  time.Duration // after the next exit
 	CrashVariant                 uint64        // selects what a power cut leaves on the disk
-	DiskWasFull                  bool
-	Corrupted                    bool // durable bytes were changed or made unreadable
-	OldRelease                   bool // the latest process supports only the base feature level
-	HoldDiskRepair               bool // no restart is scheduled when a directory goes offline
-	HeldDown                     bool // no process starts until Release
+	DiskWasFull                  bool          // a fault has limited the disk's space at some time
+	Corrupted                    bool          // durable bytes were changed or made unreadable
+	OldRelease                   bool          // the latest process supports only the base feature level
+	HoldDiskRepair               bool          // no restart is scheduled when a directory goes offline
+	HeldDown                     bool          // no process starts until Release
 	// Moves is how often the machine's peer address has changed. It may change only while no process
 	// runs on any machine.
 	Moves int32
@@ -80,8 +80,8 @@ type Machine struct {
 	dead             bool          // no process can be started any more
 	wiped            bool          // the disk was replaced at some time
 	recoveringFrom   int           // 1 + index in Cluster.PowerCuts of the cut being recovered from, or 0
-	callsAtPowerCut  int64
-	monitorState     []byte // saved by the monitor, and lost with the disk
+	callsAtPowerCut  int64         // the first disk's count of file-system calls at that cut
+	monitorState     []byte        // saved by the monitor, and lost with the disk
 
 	process
 }
@@ -90,15 +90,15 @@ type Machine struct {
 type process struct {
 	clock  monotonicClock
 	io     *diskIO
-	delays *rand.Rand
+	delays *rand.Rand // draws the latencies of disk jobs and responses
 	server *server
 	peers  *peers
 
-	Monitor  *health.Output // the latest, or nil
+	Monitor  *health.Output // the health monitor's latest output, or nil
 	accepted []string       // ids of the notifications in the pending webhook request
 
-	steps           int64
-	wakeAt          clock.Instant
+	steps           int64         // counted only with Cluster.CheckIncrementally
+	wakeAt          clock.Instant // when the node's timer is due, or clock.Never
 	lastWake        clock.Instant
 	wakes           int       // at the instant lastWake
 	repliedToClient bool      // in the latest step
@@ -136,7 +136,7 @@ func (m *Machine) Serving() bool {
 	return ok
 }
 
-// View returns the running node's view of a log.
+// View returns the running node's view of a log, or the zero view if the log is not open.
 func (m *Machine) View(id storage.LogID) (view storage.View) {
 	m.Node.Table().Glances(func(g partition.Glance) {
 		if g.Log == id {
@@ -158,6 +158,7 @@ func (m *Machine) Wall() record.Timestamp {
 func (m *Machine) SetDrift(ppm int64) {
 	m.driftPPM, m.cluster.Clocks.drifted = ppm, true
 	m.clock.set(m.cluster.Kernel.Now(), ppm)
+	// The node's timer was computed at the old rate. afterStep sets it again.
 	m.wakeAt = clock.Never
 	m.afterStep()
 }
@@ -165,8 +166,8 @@ func (m *Machine) SetDrift(ppm int64) {
 // Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
 func (m *Machine) Heal() {
 	for _, disk := range m.Disks {
-		disk.Calm()
-		disk.SetCapacity(-1)
+		disk.Calm()          // cancel scheduled faults
+		disk.SetCapacity(-1) // no limit
 	}
 	m.DiskSlowUntil, m.DiskHungUntil, m.CommitDelay, m.wallOffsetMillis = 0, 0, 0, 0
 	if m.driftPPM != 0 {

@@ -13,13 +13,15 @@ type monotonicClock struct {
 	ppm          int64         // the error in its rate since then
 }
 
-// now converts simulated time to the clock's reading.
+// now converts simulated time to the clock's reading. It multiplies the elapsed time by rate/million in two
+// parts, to avoid an overflow.
 func (t *monotonicClock) now(world clock.Instant) clock.Instant {
 	d, rate := int64(world-t.world), million+t.ppm
 	return t.local + clock.Instant(d/million*rate+d%million*rate/million)
 }
 
-// due returns the first simulated time at which the clock has reached a reading.
+// due returns the first simulated time at which the clock has reached a reading, or clock.Never if it stands
+// still before that. It is the inverse of now.
 func (t *monotonicClock) due(local clock.Instant) clock.Instant {
 	left, rate := int64(local-t.local), million+t.ppm
 	switch {
@@ -29,7 +31,7 @@ func (t *monotonicClock) due(local clock.Instant) clock.Instant {
 		return clock.Never
 	}
 	at := t.world + clock.Instant(left/rate*million+left%rate*million/rate)
-	for t.now(at) < local {
+	for t.now(at) < local { // the division rounds down
 		at++
 	}
 	return at

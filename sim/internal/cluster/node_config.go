@@ -52,7 +52,8 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort
 		cfg.PeerHost, cfg.PeerPort = m.Name, m.peerAddress().Port
-		if c.SASL != nil { // the format of broker/internal/protocol/listeners
+		// The format is that of broker/internal/protocol/listeners.
+		if c.SASL != nil {
 			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%[1]s:%[4]d", m.Name, clientPort, SASLListener, SASLPort)
 		}
 		cfg.Rack = kafka.Rack(m.Index)
@@ -86,8 +87,9 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	return cfg
 }
 
-// timingSettings converts the non-zero fields of t to broker settings. If faults alter files,
-// pawl.recovery.wait.ms may be made unlimited but is never shortened.
+// timingSettings converts the non-zero fields of t to broker settings, each raised to the least value given
+// here. A LeaseMillis of -1 thus sets the lease to 0. If faults alter files, pawl.recovery.wait.ms may be
+// made unlimited (-1) but is never shortened.
 func timingSettings(t swarm.Timing, altersFiles bool) (settings []metadata.Config) {
 	add := func(name string, value, least int64) {
 		if value != 0 {

@@ -58,7 +58,8 @@ func (c *Cluster) CheckIncrementally(replicasPerNode int) {
 // SweepEvery returns the least number of a node's steps between checks that visit all its replicas.
 func (c *Cluster) SweepEvery() int64 { return c.sweepEvery }
 
-// inspect shows a node to the observers and the model after a step.
+// inspect runs after every step. It shows the node to the observers, and has the replication checker
+// (c.Check) verify its role in the quorum, its metadata, its partitions and its consumer groups.
 func (c *Cluster) inspect(m *Machine, ev broker.Event) {
 	if c.steps++; m.Node == nil {
 		return
@@ -83,8 +84,9 @@ func (c *Cluster) inspect(m *Machine, ev broker.Event) {
 		m.steps++
 		full = m.steps%c.sweepEvery == 0
 	}
-	// Check as little as the step requires: everything at intervals, and otherwise only if the step can
-	// have changed a partition.
+	// Check as little as the step requires. At intervals, Table runs all checks on all partitions. Otherwise
+	// the cheap checks run: with CheckIncrementally on the partitions that the step has touched, and without
+	// it on those that have changed, provided that the step can have changed any.
 	switch {
 	case full:
 		c.Check.Table(m.Index, m.Node.Table())

@@ -28,19 +28,22 @@ type peers struct {
 	pending []broker.Event // for the next whatPeerEvents
 }
 
-// peerLink is one outgoing connection to another node. There is one for each kind of link.
+// peerLink is one outgoing connection to another node. There is one for each kind of link. The embedded
+// transport.Link is the production state machine for the handshake, timeouts and reconnection; peerLink
+// moves its bytes and runs its timer.
 type peerLink struct {
 	*transport.Link
 	p       *peers
 	id      int // index in links
 	to      metadata.NodeID
 	kind    wire.Link
-	removed bool
+	removed bool          // its node is no longer a peer; it stays in links to keep the ids valid
 	conn    simnet.ConnID // 0 while disconnected
 	timer   clock.Instant // of the next whatPeerTimer
 }
 
-// SetPeers implements broker.Peers.
+// SetPeers closes the links to nodes that the list lacks, and creates links to new ones. It implements
+// broker.Peers.
 func (p *peers) SetPeers(list []wire.Peer) {
 	for _, l := range p.links {
 		if !l.removed && !slices.ContainsFunc(list, func(n wire.Peer) bool { return n.ID == l.to }) {
@@ -52,7 +55,7 @@ func (p *peers) SetPeers(list []wire.Peer) {
 		if n != p.m.cluster.Machine(n.ID).peerAddress() {
 			p.m.cluster.Check.Violate("peer addresses are known", "wrong peer address %s", n)
 		}
-		if p.find(n.ID, 0) == nil {
+		if p.find(n.ID, 0) == nil { // a node has links of all kinds or of none
 			for kind := range wire.Link(wire.LinkCount) {
 				l := &peerLink{p: p, id: len(p.links), to: n.ID, kind: kind, timer: clock.Never}
 				l.Link = transport.NewLink(transport.DefaultLinkConfig(), p.m.hello(), n, kind, p.rng)
@@ -72,7 +75,9 @@ func (p *peers) find(to metadata.NodeID, kind wire.Link) *peerLink {
 	return nil
 }
 
-// Call implements broker.Peers.
+// Call sends a request on the link for its kind. If it cannot be sent, the node gets a failed reply in a
+// later event, unless the request has no response. The checker sees every Raft vote that is sent. Call
+// implements broker.Peers.
 func (p *peers) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	if said, ok := req.(*wire.QuorumMessages); ok {
 		for _, m := range said.Messages {
@@ -91,7 +96,8 @@ func (p *peers) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request) {
 	}
 }
 
-// busy reports whether a call other than a follower's Fetch is outstanding.
+// busy reports whether a call is outstanding. Calls on a connected fetch link do not count, since a follower
+// always has a Fetch waiting.
 func (p *peers) busy() bool {
 	return slices.ContainsFunc(p.links, func(l *peerLink) bool { return l.InFlight() > 0 && (l.kind != wire.LinkFetch || !l.Up()) })
 }
@@ -152,6 +158,8 @@ func (l *peerLink) write() {
 	l.arm()
 }
 
+// disconnect closes the connection and fails its outstanding calls. The link dials again after a backoff.
+// reset says that the other machine refused or reset the connection, so its process has probably ended.
 func (l *peerLink) disconnect(cause error, reset bool) {
 	m := l.p.m
 	if t := &m.cluster.Kernel.Trace; t.Wanted() {
@@ -178,9 +186,10 @@ func (l *peerLink) Closed(c simnet.ConnID, why simnet.Reason) {
 	l.p.m.arrive(arrival{to: l, conn: c, kind: closed, why: why})
 }
 
+// handle processes a network event once the process is not paused (see Machine.arrive).
 func (l *peerLink) handle(a arrival) {
 	switch {
-	case a.conn != l.conn:
+	case a.conn != l.conn: // from an earlier connection
 	case a.kind == opened:
 		l.Connected(l.p.m.cluster.Kernel.Now())
 		l.write()
@@ -192,7 +201,8 @@ func (l *peerLink) handle(a arrival) {
 	}
 }
 
-// read gives the node every response that has arrived.
+// read gives the node every response that has arrived. It stops if a step ends the process or closes the
+// connection.
 func (l *peerLink) read() {
 	for m := l.p.m; m.peers == l.p && m.Node != nil && l.conn != 0; {
 		var reply broker.Event
@@ -206,7 +216,7 @@ func (l *peerLink) read() {
 		case err != nil:
 			m.cluster.Check.Violate("responses can be decoded", "%v", err)
 			l.disconnect(err, false)
-		case reply == nil:
+		case reply == nil: // more input is needed; a completed handshake may have released requests
 			l.write()
 			return
 		default:

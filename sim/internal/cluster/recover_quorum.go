@@ -38,7 +38,7 @@ func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.D
 	c := m.cluster
 	for cuts, interrupted := rng.IntN(4), false; ; cuts-- {
 		if cuts > 0 {
-			m.Disk.SetFuse(rng.Int64N(maxRecoveryCalls), rng.Uint64())
+			m.Disk.SetFuse(rng.Int64N(maxRecoveryCalls), rng.Uint64()) // cut the power at a random file-system call
 		}
 		files := m.NewFileSystem(0)
 		d, err := survivor.Read(files)
@@ -49,12 +49,14 @@ func (m *Machine) runOffline(rng *rand.Rand, done error, change func(*survivor.D
 		if m.Disk.Crashed() {
 			c.Count("power cut during an offline recovery")
 			c.Check.Unsynced(m.Index)
+			// Reboot. A clean-shutdown marker may or may not have survived, so the checker must allow both.
 			m.Disk, interrupted, m.stoppedCleanly, m.drives[0].storeClosing = m.Disk.Crash(rng), true, false, true
 			continue
 		}
 		if err != nil && !(interrupted && errors.Is(err, done)) {
 			c.Check.Violate("an offline recovery survives power cuts", "%s: %v", m.Name, err)
 		}
+		// Cancel a power cut that was not reached, and end the command's use of the disk.
 		m.Disk.Calm()
 		m.Disk = m.Disk.Kill()
 		return

@@ -29,7 +29,9 @@ const (
 	SASLListener = "TENANTS"
 )
 
-// server connects a process's transport.Server to the simulated network.
+// server connects a process's transport.Server to the simulated network. The transport.Server is the
+// production state machine for framing, admission control and the order of responses. server moves its
+// bytes, runs its timer, and checks that the node replies to each request once and in time.
 type server struct {
 	m     *Machine
 	state *transport.Server
@@ -42,10 +44,11 @@ type server struct {
 	clientRequests int
 }
 
+// serverConn is an accepted connection.
 type serverConn struct {
 	*transport.Conn
 	id        simnet.ConnID
-	client    bool
+	client    bool // it is from a client, not from another node
 	secured   bool // it requires SASL
 	scheduled bool // a whatServe is pending
 	eof       bool // the other side has closed; its requests are still read
@@ -76,6 +79,8 @@ type listener struct {
 	endpoint transport.Endpoint
 }
 
+// listen opens a port. Endpoint.Self marks the peer listener, which other nodes reach at simnet.PeerPort and
+// clients at simnet.ControllerPort.
 func (s *server) listen(port simnet.Port) {
 	l := &listener{s, port, transport.Endpoint{Host: s.m.Name, Port: clientPort, RemoteHost: "client"}}
 	switch self := s.m.hello(); port {
@@ -102,6 +107,7 @@ func (l *listener) Closed(c simnet.ConnID, why simnet.Reason) {
 	l.s.m.arrive(arrival{to: l, conn: c, kind: closed, why: why})
 }
 
+// handle processes a network event once the process is not paused (see Machine.arrive).
 func (l *listener) handle(a arrival) {
 	s := l.s
 	c := s.conns[a.conn]
@@ -117,7 +123,7 @@ func (l *listener) handle(a arrival) {
 			conn.Secure(wire.Anonymous, l.endpoint.Host, s.m.cluster.SASL(s.m, uint64(a.conn), l.endpoint.Self != nil))
 		}
 		s.conns[a.conn] = c
-	case c == nil:
+	case c == nil: // the server has closed it
 		return
 	case a.kind == received:
 		c.Feed(a.data)
@@ -143,6 +149,7 @@ func (s *server) read(c *serverConn) {
 		var err error
 		m.guard(func() { ok, err = c.Next(m.cluster.Kernel.Now(), &req) })
 		switch {
+		// A failed or expired login is no violation.
 		case c.secured && (errors.Is(err, transport.ErrAuthentication) || errors.Is(err, transport.ErrClosed)):
 			s.close(c)
 		case err != nil:
@@ -150,9 +157,11 @@ func (s *server) read(c *serverConn) {
 			s.close(c)
 		case ok:
 			s.dispatch(c, req)
-		case c.eof && c.Need() == transport.NeedInput:
+		case c.eof && c.Need() == transport.NeedInput: // its last request has been read
 			s.close(c)
 		default:
+			// The connection waits for input or for admission. It may have a response of its own to send,
+			// such as one of the SASL exchange.
 			if c.Writable() {
 				s.schedule(c)
 			}
@@ -166,11 +175,11 @@ func (s *server) read(c *serverConn) {
 // dispatch gives a request to the node, and records it so that Reply can check the response.
 func (s *server) dispatch(c *serverConn, req broker.Request) {
 	if !wire.OneWay(req.Body) {
-		// Only Fetch says how long it waits, and a node replies only once it is ready.
+		// Only a Fetch has a deadline, and only if the node is already serving.
 		due := clock.Never
 		if f, ok := req.Body.(*kmsg.FetchRequest); ok && s.m.Serving() {
 			due = s.m.Now().Add(time.Duration(f.MaxWaitMillis) * time.Millisecond)
-			if c.client && !s.m.Node.Leased() { // the leader must be confirmed first
+			if c.client && !s.m.Node.Leased() { // without a lease it must first confirm that it leads
 				due = max(due, s.m.Now().Add(partition.DefaultConfig().ConfirmTimeout))
 			}
 		}
@@ -181,8 +190,8 @@ func (s *server) dispatch(c *serverConn, req broker.Request) {
 	s.m.step(req)
 }
 
-// Reply implements broker.Network. The response is sent later, so files may
-// change under its regions.
+// Reply checks the node's response and queues it. It implements broker.Network. The response is sent in a
+// later event, so the files to which its regions refer may change or disappear first, as in production.
 func (s *server) Reply(to broker.Caller, r wire.Response) {
 	m := s.m
 	o, ok := s.open[to]
@@ -190,7 +199,8 @@ func (s *server) Reply(to broker.Caller, r wire.Response) {
 		m.cluster.Check.Violate("one response per request", "response to %v, which is not pending", to)
 		return
 	}
-	// Pauses and disk reads excuse a delay, and a clock that was set is rounded.
+	// A Fetch response is late if it comes after its deadline, after the last pause and after the last disk
+	// read. All three are compared on the node's clock, with a microsecond of slack for rounding.
 	if now := m.Now().Add(-time.Microsecond); now > max(o.due, m.clock.now(max(m.PausedUntil, m.readUntil))) {
 		m.cluster.Check.Violate("fetch respects max wait", "%s responds %v late", m.Name, now.Sub(o.due))
 	}
@@ -200,7 +210,7 @@ func (s *server) Reply(to broker.Caller, r wire.Response) {
 	for _, tap := range m.cluster.Taps {
 		tap.Replied(m, to, r)
 	}
-	s.state.Mute(to, r.Mute, m.cluster.Kernel.Now())
+	s.state.Mute(to, r.Mute, m.cluster.Kernel.Now()) // throttles the connection (KIP-219)
 	writable := s.state.Reply(to, r)
 	if c := s.conns[simnet.ConnID(to.Conn)]; c != nil {
 		m.repliedToClient = m.repliedToClient || c.client
@@ -211,8 +221,8 @@ func (s *server) Reply(to broker.Caller, r wire.Response) {
 	s.resume()
 }
 
-// Release implements broker.Releaser. The frame is overwritten, as it may be in
-// production, so that the checkers see any further use.
+// Release is called when the node no longer needs the frame of a pending Produce. The frame is zeroed, as it
+// may be overwritten in production, so that the checkers see any further use. It implements broker.Releaser.
 func (s *server) Release(c broker.Caller) {
 	if _, ok := s.open[c]; !ok {
 		s.m.cluster.Check.Violate("only pending requests are released", "%v", c)
@@ -222,6 +232,7 @@ func (s *server) Release(c broker.Caller) {
 	s.resume()
 }
 
+// schedule arranges a call of serve for a connection after a short delay. c may be nil.
 func (s *server) schedule(c *serverConn) {
 	if c != nil && !c.scheduled {
 		c.scheduled = true
@@ -248,6 +259,7 @@ func (s *server) serve(id simnet.ConnID) {
 		for i := 0; i < len(responses) && sent; i++ {
 			sent = s.send(c, &responses[i])
 		}
+		// Sent releases the responses, sent or not, and reports whether one of them ends the connection.
 		var last bool
 		if s.m.guard(func() { last = c.Sent(responses) }); last || !sent {
 			s.close(c)
@@ -270,6 +282,8 @@ func (s *server) send(c *serverConn, r *transport.Response) bool {
 			p, err = transport.Flatten(&f)
 		}
 	})
+	// Holes are file regions. If a failed sync has evicted cached pages during this process, they may have
+	// been read with wrong content, which the checker must excuse.
 	if len(f.Holes) > 0 && m.sumDisks((*simdisk.Disk).Drops) > m.dropsAtBoot {
 		m.cluster.Check.Dropped = true // the node is about to learn of it and stop
 		m.cluster.Count("region sent after a failed sync")
@@ -309,6 +323,7 @@ func (s *server) close(c *serverConn) {
 	s.checkLeaks()
 }
 
+// arm sets the server's timer for the connection's next deadline, unless an earlier one is set.
 func (s *server) arm(c *serverConn) {
 	if at := c.Deadline(s.m.cluster.Kernel.Now()); at < s.timer {
 		s.timer = at

@@ -30,7 +30,8 @@ func (m *Machine) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	c.Camera.Log(m.Index, level.String(), b.String())
 }
 
-// traceEvent adds a node's event to the trace and its hash.
+// traceEvent adds a node's event to the trace and its hash. The trace takes three numbers per event, so some
+// cases pack two values into one.
 func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 	failed := uint64(0)
 	switch ev := ev.(type) {
@@ -50,7 +51,7 @@ func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 		}
 		what := "done"
 		if ev.Early {
-			what = "shown"
+			what = "shown" // an append is readable but not yet durable
 		}
 		t.Event(node, what, uint64(ev.Job.Lane()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
 	case broker.Wake:

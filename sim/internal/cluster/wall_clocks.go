@@ -9,16 +9,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// WallClocks tracks the errors of the wall clocks, and derives how far from true time
-// a correct node may expire data. FAULTS.md states the promise.
+// WallClocks tracks the injected errors of the machines' wall clocks, and derives how far from true time a
+// correct node may expire data. Data expires by the cluster time, which is the lower median of the nodes'
+// clocks. A node distrusts its own clock for a probation period after it detects a forward jump.
 type WallClocks struct {
 	cluster *Cluster
 	// ahead is, by node, the greatest error so far that the node may have believed.
 	// behind is the greatest backward error of any node. Both are in milliseconds.
 	ahead   []int64
 	behind  int64
-	stepped bool
-	drifted bool
+	stepped bool // some wall clock has been moved
+	drifted bool // the rate of some monotonic clock has been changed
 }
 
 // undetectableMillis is the largest step that a node may take for drift.
@@ -42,7 +43,8 @@ func WallTime(at clock.Instant) record.Timestamp {
 // Now returns the true time of day.
 func (c *WallClocks) Now() record.Timestamp { return WallTime(c.cluster.Kernel.Now()) }
 
-// Step moves a machine's wall clock.
+// Step moves a machine's wall clock. In a cluster the node may come to believe any step, since its probation
+// is short. A single node may believe only one that is too small to detect.
 func (c *WallClocks) Step(m *Machine, millis int64) {
 	m.wallOffsetMillis += millis
 	c.stepped, c.behind = true, max(c.behind, -m.wallOffsetMillis)
@@ -63,7 +65,9 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	}
 	ahead := slices.Clone(c.ahead)
 	slices.Sort(ahead)
-	lead := ahead[len(ahead)-min(2, len(c.cluster.Machines))] // one wrong clock of several has no effect
+	// lead is how far ahead the cluster time can be. One wrong clock of several cannot move the median
+	// forward, so that is the second greatest error, or a single node's own.
+	lead := ahead[len(ahead)-min(2, len(c.cluster.Machines))]
 	if c.drifted {
 		// Nodes extrapolate a reading with their monotonic clocks: for some seconds, or
 		// for the rest of the run after a step.

@@ -11,7 +11,8 @@ type episode struct {
 	least, most       int64 // strength in percent
 }
 
-// episodes draws episodes and calls apply for each of their minutes.
+// episodes draws non-overlapping episodes of the kind e, and calls apply for each of their minutes with the
+// episode's strength.
 func (s *Scenario) episodes(rng *rand.Rand, e episode, apply func(m *minute, percent int64)) {
 	for i := 0; i < len(s.minutes); i++ {
 		if rng.IntN(e.every) != 0 {
@@ -30,6 +31,8 @@ func (s *Scenario) drawSlowdowns(rng *rand.Rand) {
 	local := episode{every: Day, shortest: 1, longest: 30, least: 200, most: 1000}
 	lasting := episode{every: 14 * Day, shortest: Day, longest: 7 * Day, least: 120, most: 180}
 	shared := episode{every: 3 * Day, shortest: 30, longest: 240, least: 200, most: 800}
+	// Draw the episodes once for the disks and once for the links. slow scales the latencies with indexes in
+	// [from, to).
 	for _, latencies := range []func(*minute) *[nodes]int64{
 		func(m *minute) *[nodes]int64 { return &m.commitMicros },
 		func(m *minute) *[nodes]int64 { return &m.rttMicros },
@@ -60,7 +63,7 @@ func (s *Scenario) drawIncidents(rng *rand.Rand) {
 		s.episodes(rng, episode{every: 5 * Day, shortest: 1, longest: 2}, func(m *minute, _ int64) { m.readError[n] = true })
 		s.episodes(rng, episode{every: 10 * Day, shortest: 1, longest: 1}, func(m *minute, _ int64) { m.crash[n] = true })
 	}
-	const restartGap = 5
+	const restartGap = 5 // minutes between the nodes of a rolling restart
 	for i := range len(s.minutes) - nodes*restartGap {
 		if rng.IntN(3*Day) == 0 {
 			for n := range nodes {

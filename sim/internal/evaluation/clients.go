@@ -28,8 +28,9 @@ type clients struct {
 	scenario    *Scenario
 	meanRecords int64 // per partition and minute
 
+	// end is each partition's acknowledged log end offset, and position the group's offset.
 	end, position    [partitions]int64
-	retentionRemoved bool
+	retentionRemoved bool // the request that removes retention has succeeded
 }
 
 func newClients(c *cluster.Cluster, s *Scenario) *clients {
@@ -48,6 +49,8 @@ func newClients(c *cluster.Cluster, s *Scenario) *clients {
 // node.
 func (*clients) bytes(amount int64) int64 { return amount * partitions * meanBatchBytes / 1000 }
 
+// createTopic creates the topic with the scenario's retention, by time or by size, and runs the simulation
+// until it exists. It reports whether that happened in time.
 func (c *clients) createTopic() (created bool) {
 	s := c.scenario
 	configs := map[string]string{"segment.bytes": fmt.Sprint(s.retention * meanBatchBytes / segmentsPerLog)}
@@ -58,7 +61,8 @@ func (c *clients) createTopic() (created bool) {
 	return c.c.RunUntil(cluster.HealLimit, func() bool { return created })
 }
 
-// runMinute spreads a minute's requests over a ClusterMinute. It does not retry produces.
+// runMinute runs the simulation for one ClusterMinute, in which it produces the minute's load to each
+// partition in turn and then commits the group's offsets. It does not retry produces.
 func (c *clients) runMinute(m *minute) {
 	const step = ClusterMinute / (partitions + 1)
 	if m.retentionRemoved && !c.retentionRemoved {
@@ -82,6 +86,7 @@ func (c *clients) produce(index int32, records int64) {
 	if records == 0 {
 		return
 	}
+	// Values are sized so that a batch of meanRecords records has about meanBatchBytes.
 	const batchOverhead, recordOverhead = 61, 9
 	builder, value := record.NewBuilder(), make([]byte, (meanBatchBytes-batchOverhead)/c.meanRecords-recordOverhead)
 	for range records {

@@ -38,6 +38,8 @@ func RunCluster(s *Scenario) (*Trace, error) {
 	r.FaultsActive = true
 	trace := &Trace{scenario: s}
 	var all [nodes]observation
+	// Each iteration runs one minute. The post statement adds it to the trace, which advances trace.minutes
+	// and ends the loop at the first failure or after the last minute.
 	for more := true; more; more = trace.record(&all) {
 		m := &s.minutes[trace.minutes]
 		r.apply(m)
@@ -68,6 +70,7 @@ func newCluster(seed uint64) *cluster.Cluster {
 	return c
 }
 
+// usableBytes returns the capacity of node n's disk without the reserve.
 func (r *clusterRun) usableBytes(n int) int64 {
 	return overheadBytes + r.clients.bytes(r.scenario.capacity[n])
 }
@@ -75,8 +78,11 @@ func (r *clusterRun) usableBytes(n int) int64 {
 // apply sets the disk latency, disk capacity and link latency of a minute, and injects its faults.
 func (r *clusterRun) apply(m *minute) {
 	for n, machine := range r.Machines {
+		// DiskWasFull makes the checker accept out-of-space errors.
 		machine.CommitDelay, machine.DiskWasFull = time.Duration(m.commitMicros[n])*time.Microsecond, true
 		machine.Disk.SetCapacity(reserveBytes + max(r.usableBytes(n)-r.clients.bytes(m.otherFiles[n]), 0))
+		// Link n is the one between the other two nodes. Net.Slow adds to the current latency, so each
+		// direction gets half of the change in round-trip time.
 		a, b := r.Machines[(n+1)%nodes].Host(), r.Machines[(n+2)%nodes].Host()
 		change := time.Duration(m.rttMicros[n]-r.rttMicros[n]) * time.Microsecond / 2
 		r.Net.Slow(a, b, change)

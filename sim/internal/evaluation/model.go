@@ -15,7 +15,8 @@ const (
 
 	modelRecordBytes = 1000
 	minuteMillis     = 60_000
-	// saveEvery is the number of minutes between two saves of a predictor's state.
+	// saveEvery is the number of minutes between two saves of a predictor's state, and so the most that a
+	// crash loses.
 	saveEvery = 5
 )
 
@@ -25,6 +26,8 @@ func RunModel(s *Scenario) (*Trace, error) {
 	trace, log := &Trace{scenario: s}, newModelLog(s)
 	var cluster [nodes]modelNode
 	var all [nodes]observation
+	// Each iteration computes one minute. The post statement adds it to the trace, which advances
+	// trace.minutes and ends the loop at the first failure or after the last minute.
 	for more := true; more; more = trace.record(&all) {
 		now := trace.minutes
 		log.advance(now, &s.minutes[now])
@@ -50,7 +53,7 @@ type modelLog struct {
 	telemetry.Partition
 	segments            []modelSegment
 	meanRecords         int64 // per minute
-	produced, committed int64
+	produced, committed int64 // the records of the latest minute, and the group's offset
 }
 
 type modelSegment struct{ records, firstMillis, lastMillis int64 }
@@ -68,6 +71,7 @@ func newModelLog(s *Scenario) *modelLog {
 // bytes converts an amount of the scenario, in thousandths of a mean minute's writes, to bytes.
 func (l *modelLog) bytes(amount int64) int64 { return amount * l.meanRecords / 1000 * modelRecordBytes }
 
+// wallMillis returns the time at the end of a minute.
 func wallMillis(minute int) int64 { return int64(minute+1) * minuteMillis }
 
 // advance applies one minute to the log: it appends the load, moves the group's offset and applies
@@ -98,6 +102,8 @@ func (l *modelLog) advance(now int, m *minute) {
 	}
 }
 
+// expired reports whether retention deletes the oldest segment: its last record is too old, or the log
+// reaches its size limit even without it.
 func (l *modelLog) expired(oldest modelSegment, wall int64) bool {
 	return l.RetentionMillis >= 0 && wall-oldest.lastMillis > l.RetentionMillis ||
 		l.RetentionBytes >= 0 && (l.HighWatermark-l.LogStart-oldest.records)*modelRecordBytes >= l.RetentionBytes
@@ -114,6 +120,8 @@ type modelNode struct {
 // clean restart it has its latest state, and after a crash the state of saveEvery minutes earlier.
 func (node *modelNode) restartIfDue(s *Scenario, now, n int) (err error) {
 	m := &s.minutes[now]
+	// Periodic saves are not modelled. The state is saved only when it will be needed: at a clean restart,
+	// and saveEvery minutes before a crash.
 	crashesSoon := now+saveEvery < len(s.minutes) && s.minutes[now+saveEvery].crash[n]
 	if now > 0 && (m.restart[n] || crashesSoon) {
 		if node.saved, err = node.predictor.MarshalBinary(); err != nil {
@@ -136,6 +144,7 @@ func (node *modelNode) restartIfDue(s *Scenario, now, n int) (err error) {
 	if m.crash[n] {
 		node.predictor.Crashed()
 	}
+	// Save at once, so that another crash soon after does not lose this one.
 	node.saved, err = node.predictor.MarshalBinary()
 	return err
 }

@@ -35,11 +35,13 @@ type Scenario struct {
 	capacity  [nodes]int64
 	headroom  [nodes]int64 // capacity that the logs never need
 
+	// The fault: its kind, the node that it hits, and the minute in which it begins.
 	kind     predict.Kind
 	victim   int
 	onset    int
-	logsGrow bool // so the fault fills every disk
-	// failsAt is 0 for a full disk and for lost records, which the backend observes.
+	logsGrow bool // a DiskFull fault makes the logs grow, so it fills every node's disk
+	// failsAt is the minute at which the fault counts as a failure. It is 0 without a fault, and for a full
+	// disk and lost records, whose time the backend observes.
 	failsAt int
 }
 
@@ -50,12 +52,14 @@ type minute struct {
 	consumerPercent  int64
 	retentionRemoved bool
 	// rttMicros[i] is for the link between the two nodes other than i.
-	rttMicros                 [nodes]int64
+	rttMicros [nodes]int64
+	// commitMicros is each disk's commit latency, and otherFiles the amount of unrelated data on it.
 	commitMicros, otherFiles  [nodes]int64
 	readError, crash, restart [nodes]bool
 }
 
-// linkBetween returns the index of a link in minute.rttMicros.
+// linkBetween returns the index of a link in minute.rttMicros, which is that of the third node. The three
+// node indexes add up to 3.
 func linkBetween(a, b int) int { return nodes - a - b }
 
 // NewScenario draws a scenario. Consecutive seeds cycle through the six kinds of fault and
@@ -93,6 +97,7 @@ func (s *Scenario) drawLoad(rng *rand.Rand, shape []int64) {
 			continue
 		}
 		t := int64((phase + i) % Day)
+		// A triangle wave from 1000-amplitude to 1000+amplitude, with 20 % noise.
 		m.load = (1000 - amplitude + 4*amplitude*min(t, Day-t)/Day) * between(rng, 80, 120) / 100
 	}
 	if len(shape) == 0 {
@@ -102,9 +107,11 @@ func (s *Scenario) drawLoad(rng *rand.Rand, shape []int64) {
 	}
 }
 
-// drawCapacity sizes each disk so that the logs peak at 50 to 92 % of it.
+// drawCapacity draws the retention, and sizes each disk so that the logs peak at 50 to 92 % of it.
 func (s *Scenario) drawCapacity(rng *rand.Rand) {
 	s.retention, s.bySize = logUniform(rng, 240, int64(len(s.minutes)/4)), rng.IntN(3) == 0
+	// A log holds the retention plus up to one segment. With retention by time, its peak is the greatest sum
+	// of the load over that span. With retention by size, the load does not matter.
 	span := int(s.retention + s.retention/segmentsPerLog)
 	peak, sum := 1000*int64(span), int64(0)
 	for i := range s.minutes {
@@ -125,6 +132,8 @@ func (s *Scenario) drawCapacity(rng *rand.Rand) {
 func (s *Scenario) drawLatency(rng *rand.Rand) {
 	disk, rtt := logUniform(rng, 300, 8000), logUniform(rng, 200, 5000)
 	diskLoadPercent, linkLoadPercent := between(rng, 10, 70), between(rng, 0, 30)
+	// device draws the latency of one disk or link for every minute. loadPercent is the share of the latency
+	// that is proportional to the load.
 	device := func(micros, loadPercent int64, set func(*minute, int64)) {
 		if micros = micros * between(rng, 75, 130) / 100; rng.IntN(10) == 0 {
 			micros *= 3 // an older model, or another zone
@@ -132,6 +141,8 @@ func (s *Scenario) drawLatency(rng *rand.Rand) {
 		wander := int64(0) // thousandths
 		for i := range s.minutes {
 			m := &s.minutes[i]
+			// wander is a bounded random walk that decays towards zero. The latency is the base value scaled
+			// by the load, by wander and by 25 % noise. One minute in 50 has a spike.
 			wander = min(max(wander-wander/30+between(rng, -60, 60), -500), 1000)
 			v := micros * (1000 + (m.load-1000)*loadPercent/100) / 1000 * (1000 + wander) / 1000 * between(rng, 75, 125) / 100
 			if rng.IntN(50) == 0 {
@@ -152,7 +163,12 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 	length := int64(len(s.minutes))
 	s.victim, s.onset = rng.IntN(nodes), int(between(rng, length/3, length/2))
 	v, ramp := s.victim, logUniform(rng, 120, min(length/3, 2*Day))
+	// factor is the final slowdown of a disk or link. variant chooses between two forms of a fault. For
+	// SlowLink, it slows both of the victim's links instead of one. For DiskFull, unless the load grows, it
+	// removes retention instead of adding unrelated files.
 	curve, factor, variant := fault.Curve(rng.IntN(int(fault.Curves))), logUniform(rng, 10, 50), rng.IntN(2) == 0
+	// incidents is the expected number of read errors or crashes during the ramp. consumerPercent is what a
+	// slow group still reads; a third of the time it stops altogether.
 	incidents, consumerPercent := between(rng, 8, 24), max(between(rng, -25, 50), 0)
 	loadGrows := !s.bySize && rng.IntN(2) == 0
 	s.logsGrow = s.kind == predict.DiskFull && (loadGrows || variant)
@@ -161,8 +177,8 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 	}
 	for t := range length - int64(s.onset) {
 		m := &s.minutes[s.onset+int(t)]
-		slowdown := 1000 + (factor-1)*curve.Severity(1000*t/ramp, rng)
-		incident := rng.Int64N(ramp*ramp) < 2*incidents*t // a linearly rising rate
+		slowdown := 1000 + (factor-1)*curve.Severity(1000*t/ramp, rng) // in thousandths
+		incident := rng.Int64N(ramp*ramp) < 2*incidents*t              // a linearly rising rate
 		switch s.kind {
 		case predict.DiskFull:
 			switch {
@@ -191,10 +207,13 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 	}
 }
 
-// consume returns the group's next offset, given the records of this and of a mean minute.
+// consume returns the group's next offset. end is the log end offset, produced the number of records of this
+// minute, and mean that of a mean minute. A slow group reads its share of the new records. A healthy one
+// also catches up by a mean minute's records, and its commit trails the log end by 5 s, a twelfth of a
+// minute.
 func (m *minute) consume(committed, end, produced, mean int64) int64 {
 	if m.consumerPercent < 100 {
 		return min(committed+produced*m.consumerPercent/100, end)
 	}
-	return max(committed, min(committed+produced+mean, end-produced/12)) // commits trail by 5 s
+	return max(committed, min(committed+produced+mean, end-produced/12))
 }

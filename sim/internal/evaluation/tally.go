@@ -24,6 +24,8 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 	f, lead := trace.failure, 0
 	failed := f != nil && f.kind == kind
 	for n, series := range trace.series[method][kind] {
+		// series has one score per minute. The run ends at its failure, so that is in the last minute. On a
+		// node without the failure, no minute's warning is correct.
 		correctFrom := len(series)
 		if failed && f.affected[n] {
 			correctFrom = f.onset
@@ -31,8 +33,10 @@ func (t *Tally) add(trace *Trace, method Method, kind predict.Kind, threshold pr
 		var trigger predict.Trigger
 		was := false
 		for now, score := range series {
+			// A score on the safe side of the level leaves an idle trigger as it is. Skipping this common
+			// case saves most of the cost of tuning.
 			if good := score != threshold.Level && (score > threshold.Level) == threshold.Below; good && trigger == (predict.Trigger{}) {
-				continue // the common case, which dominates the cost of tuning
+				continue
 			}
 			firing := trigger.Observe(score, threshold)
 			if firing && now >= correctFrom {
@@ -70,7 +74,8 @@ func (t *Tally) Lead(percentile int) int64 {
 	return t.Leads[(len(t.Leads)-1)*percentile/100]
 }
 
-// f1 returns the harmonic mean of precision and recall in thousandths.
+// f1 returns the harmonic mean of precision and recall in thousandths. That is 2TP/(2TP+FP+FN), where
+// Predicted is TP and Failures is TP+FN.
 func (t *Tally) f1() int64 {
 	return 2000 * t.Predicted() / max(t.Predicted()+t.FalseAlarms+t.Failures, 1)
 }

@@ -10,14 +10,15 @@ import (
 // Trace is what was observed in a run, which ends at its first failure.
 type Trace struct {
 	scenario *Scenario
-	minutes  int
-	// series has a value for each minute. That of Shipped is 1 while the node warns.
+	minutes  int // recorded so far
+	// series has a value for each minute, by method, kind of failure and node. For Tuned it is the
+	// predictor's score, for Fixed the raw metric, and for Shipped 1 while the node warns and otherwise 0.
 	series  [Methods][predict.Kinds][nodes][]int64
 	meters  [nodes]baselineMeter
 	failure *failure
 	// benignSlowDisks counts the disk-slow alerts about disks without a fault.
 	benignSlowDisks int64
-	diskSlow        [nodes]bool
+	diskSlow        [nodes]bool // the alert was active in the previous minute
 }
 
 // failure is the ground truth of a run. Warnings of its kind are correct on the affected
@@ -34,10 +35,11 @@ type observation struct {
 	disk         *telemetry.Disk
 	usedPermille int64
 	lag          int64 // records, in the worst partition that the node leads
-	lostRecords  bool
+	lostRecords  bool  // retention has deleted records that the group had not read
 }
 
-// record adds a minute and reports whether the run continues.
+// record adds a minute's observations and reports whether the run continues. It ends after the last minute,
+// or at a failure: lost records, a full disk, or the scenario's fault reaching its full strength.
 func (t *Trace) record(all *[nodes]observation) bool {
 	s := t.scenario
 	for n := range all {
@@ -68,6 +70,8 @@ func (t *Trace) record(all *[nodes]observation) bool {
 	return t.failure == nil && t.minutes < len(s.minutes)
 }
 
+// recordSlowDisk counts the start of a disk-slow alert as benign, unless the scenario's fault is slowing
+// that disk.
 func (t *Trace) recordSlowDisk(node int, o *observation) {
 	s, slow := t.scenario, false
 	if o.predictor != nil {
@@ -101,9 +105,9 @@ func (t *Trace) fail(kind predict.Kind, node int) {
 // Round-trip times and crashes come from the scenario, as if from a perfect external probe.
 type baselineMeter struct {
 	process               *predict.Predictor // identifies the process of the counters
-	commits, commitMicros int64
-	errors                int64
-	errorsAt, crashesAt   []int
+	commits, commitMicros int64              // the disk's cumulative counters in the previous minute
+	errors                int64              // likewise
+	errorsAt, crashesAt   []int              // the minutes of recent error bursts and crashes
 }
 
 // Errors and crashes are counted over the same period as in the predictors, and a burst of
@@ -113,7 +117,9 @@ const (
 	burstMinutes   = 5
 )
 
-// measure returns the raw metric for each kind of failure on a node in one minute.
+// measure returns the raw metric for each kind of failure on a node in one minute: the disk usage, the
+// consumer lag, the mean commit latency, the worst round-trip time, and the numbers of recent error bursts
+// and crashes.
 func (b *baselineMeter) measure(now int, m *minute, node int, o *observation) predict.Scores {
 	scores := predict.Scores{
 		predict.DiskFull: predict.NoScore, predict.SlowDisk: predict.NoScore, predict.RetentionLoss: o.lag,
@@ -123,6 +129,7 @@ func (b *baselineMeter) measure(now int, m *minute, node int, o *observation) pr
 		b.crashesAt = append(b.crashesAt, now)
 	}
 	if o.predictor != nil {
+		// The counters restart with each process.
 		if b.process != o.predictor {
 			b.process, b.commits, b.commitMicros, b.errors = o.predictor, 0, 0, 0
 		}

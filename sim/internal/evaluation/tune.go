@@ -18,19 +18,26 @@ func (m Method) String() string { return [Methods]string{"shipped", "tuned", "fi
 
 const gridLevels = 12
 
-// Both tuned methods choose among the same number of levels, and the same holds.
+// The grid of candidate thresholds. Tuned and Fixed choose among the same number of levels and the same
+// holds (see candidate), so that neither has an advantage.
 var (
 	holds = [...]int64{1, 5, 10, 20, 30, 35, 40, 45, 60}
 
+	// The levels for the predictors' scores: minutes until the failure, percent of the expected latency, and
+	// hundredths of an incident more than usual.
 	etaLevels      = [gridLevels]int64{45, 60, 75, 90, 120, 150, 180, 240, 360, 480, 720, 1440}
 	percentLevels  = [gridLevels]int64{150, 175, 200, 225, 250, 275, 300, 350, 400, 500, 700, 1000}
 	incidentLevels = [gridLevels]int64{100, 125, 150, 175, 200, 225, 250, 300, 350, 400, 500, 600}
 
+	// The levels for raw metrics: thousandths of the disk in use, records of consumer lag, microseconds of
+	// latency, and numbers of incidents.
 	usedLevels   = [gridLevels]int64{600, 700, 750, 800, 850, 880, 900, 920, 940, 960, 980, 990}
 	lagLevels    = [gridLevels]int64{500, 1e3, 2e3, 3e3, 5e3, 1e5, 1e6, 3e6, 1e7, 2e7, 3e7, 6e7}
 	microsLevels = [gridLevels]int64{2e3, 3e3, 5e3, 7e3, 10e3, 14e3, 20e3, 28e3, 40e3, 56e3, 80e3, 120e3}
 	countLevels  = [gridLevels]int64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12}
 
+	// Each row is in the order of predict.Kind: DiskFull, RetentionLoss, SlowDisk, SlowLink, IOErrors and
+	// Restarts.
 	levels = [Methods][predict.Kinds][gridLevels]int64{
 		Tuned: {etaLevels, etaLevels, percentLevels, percentLevels, incidentLevels, incidentLevels},
 		Fixed: {usedLevels, lagLevels, microsLevels, microsLevels, countLevels, countLevels},

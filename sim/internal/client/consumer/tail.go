@@ -18,9 +18,10 @@ import (
 
 var errDeleted = errors.New("deleted before the fetch was sent")
 
-// Tail consumes all partitions of a topic with one fetch at a time, and sometimes rewinds. It
-// also requests metadata and looks up timestamps in the last partition. The Watcher checks
-// what it reads, which is not part of the history.
+// Tail consumes all partitions of a topic with one fetch at a time, and sometimes rewinds. It also requests
+// metadata and looks up timestamps in the last partition. It starts one such operation per turn, which is a
+// time at which the run's schedule lets it act. What it reads is checked by the Watcher, and is not part of
+// the history that is checked for linearizability.
 type Tail struct {
 	k           *kernel.Kernel
 	cluster     *kafka.Cluster
@@ -29,15 +30,15 @@ type Tail struct {
 	turns       *schedule.Turns
 	rng         *rand.Rand // random stream of the current turn (scheduled action)
 	topic       string
-	next        []record.Offset // by partition
+	next        []record.Offset // the position (next offset to fetch), by partition
 	ends        []record.Offset // last reported high watermarks, or -1
 	knownStarts []record.Offset // log start offsets that clients had seen when the last fetch was sent
 	knownEnds   []record.Offset // log end offsets that clients had seen by then; -1 if a follower may respond
 	last        []lastRead      // by partition
 	fetcher     *kafka.Fetcher
-	lost        []bool // the position is out of range
+	lost        []bool // by partition: the position is out of range and must be reset
 	retired     bool
-	steady      bool  // it no longer rewinds
+	steady      bool  // see StopRewinding
 	times       times // timestamps read from the last partition
 
 	isolation int8 // the topic has no transactions, so both levels read the same
@@ -65,7 +66,8 @@ func (t *Tail) ForgetEnds() {
 	}
 }
 
-// StopRewinding stops the consumer from rewinding.
+// StopRewinding makes the consumer read to the end as fast as it can. It no longer rewinds, and fetches only
+// from leaders, through fetch sessions and with large size limits.
 func (t *Tail) StopRewinding() { t.steady = true }
 
 // Retire makes the consumer send no more requests.
@@ -94,7 +96,7 @@ func (t *Tail) Read() (n int64) {
 	return n
 }
 
-// Happen implements kernel.Handler.
+// Happen runs one turn. The operation's callback schedules the next. It implements kernel.Handler.
 func (t *Tail) Happen(kernel.What, uint64) {
 	if t.retired {
 		return
@@ -143,14 +145,15 @@ func (t *Tail) fetch() {
 	}
 	req.IsolationLevel = t.isolation
 	session := t.rng.IntN(2) == 1 || t.steady
-	first := t.rng.IntN(len(t.next)) // so that none starves behind the others
+	first := t.rng.IntN(len(t.next)) // the first partition of the request varies, so that none starves
 	leader := t.cluster.Leader(t.part(first))
 	if leader < 0 {
-		t.cluster.Learn(t.part(first))
+		t.cluster.Learn(t.part(first)) // look the leader up for a later turn
 		t.scheduleTurn()
 		return
 	}
 	node := leader
+	// Sometimes fetch from a random node, as a consumer in that node's rack.
 	if n := t.cluster.Nodes(); n > 1 && !t.steady && t.rng.IntN(4) == 0 {
 		node = t.rng.IntN(n)
 		req.Rack = kafka.Rack(node)
@@ -163,7 +166,7 @@ func (t *Tail) fetch() {
 		t.scheduleTurn()
 		if err != nil {
 			for _, p := range want {
-				t.cluster.Moved(t.part(int(p.Partition)))
+				t.cluster.Moved(t.part(int(p.Partition))) // forget the cached leader
 			}
 			return
 		}
@@ -175,6 +178,7 @@ func (t *Tail) fetch() {
 		t.fetcher.Fetch(node, req, want, answer)
 		return
 	}
+	// Session epoch -1 requests a full fetch without a session.
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = t.topic, want
 	req.SessionEpoch, req.Topics = -1, append(req.Topics, topic)
@@ -225,8 +229,9 @@ func (t *Tail) fetchPartitions(first, node int, session, leads bool) (want []kms
 	return want
 }
 
-// keepUnchanged usually repeats the session's last parameters for a partition, sometimes even
-// a stale leader epoch.
+// keepUnchanged sets a partition's leader epoch, and usually repeats the size limit of the session's last
+// request, so that an incremental fetch can omit the partition. Sometimes it also repeats the last leader
+// epoch, which may be stale.
 func (t *Tail) keepUnchanged(node int, part *kmsg.FetchRequestTopicPartition) {
 	part.CurrentLeaderEpoch = t.cluster.Epoch(t.part(int(part.Partition)))
 	old := t.fetcher.LastRequested(node, part.Partition)
@@ -260,6 +265,7 @@ func (t *Tail) consume(p *kmsg.FetchResponseTopicPartition) {
 	}
 	t.ends[p.Partition] = record.Offset(p.HighWatermark)
 	if p.HighWatermark >= 0 {
+		// The high watermark must not be below what clients had seen when the fetch was sent.
 		t.watch.Ends(part, t.knownEnds[p.Partition], t.ends[p.Partition])
 	}
 	for rest := p.RecordBatches; len(rest) > 0; {
@@ -269,18 +275,23 @@ func (t *Tail) consume(p *kmsg.FetchResponseTopicPartition) {
 			return
 		}
 		rest = after
+		// The batch must contain the position.
 		if at := t.next[p.Partition]; b.NextOffset() <= at || b.BaseOffset() > at {
 			t.watch.Spoiled(part, at, kafka.ErrWrongBatch.Error())
 			return
 		}
+		// It must not lie wholly below a log start offset that was already acknowledged.
 		if b.NextOffset() <= t.knownStarts[p.Partition] {
 			t.watch.Spoiled(part, b.BaseOffset(), errDeleted.Error())
 			return
 		}
+		// Served checks the content. It returns false if a disk fault has changed the base offset, which no
+		// CRC covers.
 		if !t.watch.Served(part, b) {
 			t.watch.Spoiled(part, t.next[p.Partition], kafka.ErrWrongOffset.Error())
 			return
 		}
+		// Remember the last partition's timestamps, against which seek checks its lookups.
 		if int(p.Partition) == len(t.next)-1 {
 			if err := t.times.read(b); err != nil {
 				t.watch.Spoiled(part, b.BaseOffset(), err.Error())
@@ -298,7 +309,8 @@ func (t *Tail) resetPosition(i int) {
 	})
 }
 
-// list sends ListOffsets.
+// list sends ListOffsets for timestamp at in partition i, and ends the turn when that completes. It calls
+// found only on success.
 func (t *Tail) list(i int, at record.Timestamp, found func(*kmsg.ListOffsetsResponseTopicPartition)) {
 	t.cluster.AskLeader(t.part(i), nil, kafka.ListOffset(t.part(i), at, -1), func(resp kmsg.Response, err error) {
 		t.scheduleTurn()
@@ -320,6 +332,8 @@ func (t *Tail) part(i int) history.Partition {
 	return history.Partition{Topic: t.topic, Index: int32(i)}
 }
 
+// metadata requests and checks the topic's metadata. It then validates the position of a random partition
+// with OffsetForLeaderEpoch.
 func (t *Tail) metadata() {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = true // the topic exists

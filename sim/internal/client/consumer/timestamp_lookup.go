@@ -10,8 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// times holds the timestamps of the records read from a partition, by offset. The partition is
-// never trimmed.
+// times holds the timestamps of the records read from a partition, indexed by offset. That works because no
+// records are ever deleted from this partition.
 type times []record.Timestamp
 
 // read adds a batch, unless it was read before.
@@ -38,7 +38,8 @@ type place struct {
 	time   record.Timestamp
 }
 
-// first computes the result of a lookup.
+// first returns the expected result of a lookup among the records read: the first one with a timestamp of at
+// least at or, for kafka.Greatest, the first one with the greatest timestamp.
 func (s times) first(at record.Timestamp) place {
 	found := place{-1, -1}
 	for offset, t := range s {
@@ -54,6 +55,7 @@ func (s times) first(at record.Timestamp) place {
 func (s times) allow(at record.Timestamp, got place) bool {
 	want := s.first(at)
 	unread := got.offset >= int64(len(s)) && got.time >= at
+	// An unread record is acceptable if no record read matches, or if it has a new greatest timestamp.
 	return got == want || unread && (want.offset < 0 || at == kafka.Greatest && got.time > want.time)
 }
 

@@ -23,6 +23,7 @@ const noProgress = "returns no records although some are available"
 
 // checkFetch checks a Fetch response. Simulated clients fetch one topic per request.
 func (s *Session) checkFetch(p *pending, req *kmsg.FetchRequest, resp *kmsg.FetchResponse) {
+	// A top-level error is about the fetch session, so only an incremental fetch can get one.
 	if resp.ErrorCode != 0 {
 		if req.SessionEpoch <= 0 {
 			s.violate("Fetch returns a session error for a full fetch")
@@ -39,12 +40,13 @@ func (s *Session) checkFetch(p *pending, req *kmsg.FetchRequest, resp *kmsg.Fetc
 		s.violate("Fetch " + wrong)
 		return
 	}
+	// Check each partition's error code against the leader epoch in the request (KIP-320).
 	for i := range a.asked {
-		ask, code := &a.asked[i], int16(0) // an omitted partition is unchanged
+		ask, code := &a.asked[i], int16(0) // an incremental response omits partitions without an error
 		if got := a.of(ask.Partition); got != nil {
 			code = got.ErrorCode
 		} else if !a.belowMaxBytes() {
-			continue // the broker may not have looked at it
+			continue // the response was full, so the broker may not have looked at the partition
 		}
 		requested := ask.CurrentLeaderEpoch
 		if resp.Version < fetchEpochs {
@@ -52,8 +54,9 @@ func (s *Session) checkFetch(p *pending, req *kmsg.FetchRequest, resp *kmsg.Fetc
 		}
 		s.checkEpoch(p, history.Partition{Topic: a.topic, Index: ask.Partition}, requested, code)
 	}
-	// One early response is allowed, since the node may be shutting down. Another, to a request
-	// sent after that one arrived, is a violation.
+	// One early response is allowed, since the node may be shutting down. Another, to a request sent after
+	// that one arrived, is a violation. s.earlyFetch is the correlation id of the last request that had been
+	// sent when an early response arrived.
 	if a.premature(s.k.Now().Sub(p.sent)) {
 		if s.earlyFetch > 0 && p.correlation > s.earlyFetch {
 			s.violate("Fetch does not wait for records")
@@ -62,8 +65,8 @@ func (s *Session) checkFetch(p *pending, req *kmsg.FetchRequest, resp *kmsg.Fetc
 	}
 }
 
-// fetchExchange is a Fetch request and its response. asked includes the partitions that only
-// the session names.
+// fetchExchange is a Fetch request and its response. asked has all requested partitions, including those
+// that an incremental request omits because they are already in the fetch session.
 type fetchExchange struct {
 	req   *kmsg.FetchRequest
 	resp  *kmsg.FetchResponse
@@ -99,12 +102,16 @@ func (a *fetchExchange) problem() string {
 				return fmt.Sprintf("%s; %s-%d", wrong, a.topic, got.Partition)
 			}
 			size := int64(len(got.RecordBatches))
+			// The records must fit both the partition's limit and what is left of the response's. The only
+			// exception is a single batch that is the first in the response (KIP-74).
 			if most := min(left, int64(a.asked[at].PartitionMaxBytes)); size > max(most, 0) && (hasRecords || !isSingleBatch(got.RecordBatches)) {
 				return fmt.Sprintf("exceeds the size limit; %s-%d has %d bytes, want %d", a.topic, got.Partition, size, most)
 			}
 			left, hasRecords = left-size, hasRecords || size > 0
 		}
 	}
+	// A response without any records is wrong if some partition has readable records at its fetch offset,
+	// and neither an error nor a redirection to another replica.
 	for i := range a.asked {
 		if got := a.of(a.asked[i].Partition); !hasRecords && got != nil && got.ErrorCode == 0 && got.PreferredReadReplica < 0 && a.asked[i].FetchOffset < a.visibleEnd(got) {
 			return noProgress

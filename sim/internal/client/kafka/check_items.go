@@ -21,6 +21,7 @@ func (s *Session) checkItems(req kmsg.Request, resp kmsg.Response) {
 	if !itemizedAPIs[api] {
 		return
 	}
+	// A response with a top-level error need not list the resources.
 	if whole := body.FieldByName("ErrorCode"); whole.IsValid() && whole.Int() != 0 {
 		return
 	}

@@ -36,8 +36,9 @@ var expected = map[kmsg.Key][]*kerr.Error{
 		kerr.FencedMemberEpoch, kerr.UnreleasedInstanceID, kerr.FencedInstanceID, kerr.GroupIDNotFound}, // the last only for a member that leaves
 }
 
-// checkResponse checks a response against its request and counts its errors.
-// UNKNOWN_SERVER_ERROR and unexpected codes are violations, because clients do not retry them.
+// checkResponse checks a response against its request, and records a coverage point for each error code in
+// it. UNKNOWN_SERVER_ERROR is always a violation. For an API that has an entry in expected, so is any code
+// that the entry lacks.
 func (s *Session) checkResponse(p *pending, resp kmsg.Response) {
 	switch r := resp.(type) {
 	case *kmsg.FetchResponse:

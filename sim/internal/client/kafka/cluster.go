@@ -14,8 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// Cluster is a client's metadata cache and its connections, one per node, opened on demand. It
-// looks a leader up again after an error or a timeout. With a single node it needs no lookups.
+// Cluster is a client's metadata cache and its connections, one per node, opened on demand. It looks a
+// leader up again after an error or a timeout. With a single node it needs no lookups. Nodes are identified
+// by their index, which is the node id minus 1.
 type Cluster struct {
 	k       *kernel.Kernel
 	rng     *rand.Rand
@@ -36,7 +37,7 @@ type Cluster struct {
 // cachedLeader is the last known leader of a partition.
 type cachedLeader struct {
 	node  int      // -1 if it is not known
-	epoch int32    // the highest seen
+	epoch int32    // the highest leader epoch seen
 	old   bool     // the response had no epoch, so epoch may belong to an earlier leader
 	topic [16]byte // the topic id that epoch belongs to, or zero
 }
@@ -44,18 +45,19 @@ type cachedLeader struct {
 // routed is a request that waits for a leader lookup.
 type routed struct {
 	part   history.Partition
-	stale  func() bool
+	stale  func() bool // see AskLeader
 	req    kmsg.Request
-	answer Answer
+	answer Answer        // nil for a lookup without a request (see Learn)
 	until  time.Duration // deadline, since the start of the run
 }
 
 const (
-	whatRefresh kernel.What = iota
+	whatRefresh kernel.What = iota // the timer event that starts a lookup
 )
 
-// NewCluster returns a client that knows only the nodes' addresses. timeout bounds the wait
-// for a connection, a response or a leader.
+// NewCluster returns a client that knows only the nodes' addresses. client is its number, from which its
+// name, client id and random streams derive. timeout bounds the wait for a connection, a response or a
+// leader.
 func NewCluster(k *kernel.Kernel, net *simnet.Net, client int, from simnet.Host, nodes []simnet.Host, timeout time.Duration, violate func(string)) *Cluster {
 	c := &Cluster{
 		k: k, rng: k.Stream("cluster", uint64(client)), Name: fmt.Sprintf("c%d", client), Timeout: timeout, Violate: violate,
@@ -107,7 +109,8 @@ func (c *Cluster) AskNode(node int, req kmsg.Request, answer Answer) {
 	c.sessions[node].Ask(req, answer)
 }
 
-// setTopicIDs fills in the cached topic ids.
+// setTopicIDs fills in the cached topic ids. An unknown id stays zero, and the session then chooses a
+// request version that identifies topics by name.
 func (c *Cluster) setTopicIDs(req kmsg.Request) {
 	switch r := req.(type) {
 	case *kmsg.FetchRequest:
@@ -145,8 +148,8 @@ func (c *Cluster) topicID(topic string) [16]byte {
 	return id
 }
 
-// AskLeader sends a request to a partition's leader. It is dropped if stale, which may be nil,
-// returns true before it is sent.
+// AskLeader sends a request to a partition's leader, which it looks up first if necessary. stale may be nil.
+// If it returns true when the request is about to be sent, the request fails with ErrNotSent.
 func (c *Cluster) AskLeader(p history.Partition, stale func() bool, req kmsg.Request, answer Answer) {
 	if node := c.Leader(p); node >= 0 {
 		c.askLeader(node, p, stale, req, answer)
@@ -208,8 +211,8 @@ func (c *Cluster) refresh(after time.Duration) {
 	}
 }
 
-// Happen implements kernel.Handler. It sends one Metadata request for the topics of all waiting
-// requests.
+// Happen handles the timer that refresh has set: it sends one Metadata request for the topics of all waiting
+// requests. It implements kernel.Handler.
 func (c *Cluster) Happen(kernel.What, uint64) {
 	c.expire()
 	if len(c.waiting) == 0 {
@@ -247,8 +250,8 @@ func (c *Cluster) expire() {
 	}
 }
 
-// dispatch sends the requests whose leader is known and repeats the lookup for the rest.
-// Metadata may still name a node that has just rejected a request.
+// dispatch sends the requests whose leader is known. For the rest it repeats the lookup after a backoff, at
+// a random node. The leader that a lookup returns may be outdated, so a request can still be rejected.
 func (c *Cluster) dispatch() {
 	waiting := c.waiting
 	c.waiting = nil
@@ -267,8 +270,11 @@ func (c *Cluster) dispatch() {
 	}
 }
 
-// learn updates the cache from a response, which may be older than the cache.
+// learn checks a Metadata response and updates the cache from it. The response may be older than the cache,
+// since each node has its own copy of the metadata.
 func (c *Cluster) learn(r *kmsg.MetadataResponse) {
+	// where maps the id of each live broker to its index, and "no leader" (-1) to -1. Node N must advertise
+	// the address nN:9092.
 	where := map[int32]int{-1: -1}
 	for _, b := range r.Brokers {
 		node := int(b.NodeID)
@@ -283,6 +289,7 @@ func (c *Cluster) learn(r *kmsg.MetadataResponse) {
 		if t.ErrorCode != 0 || t.Topic == nil {
 			continue
 		}
+		// Exactly the two coordinator topics are internal. Version 0 has no such flag.
 		if r.Version > 0 && t.IsInternal != (*t.Topic == metadata.ConsumerOffsets || *t.Topic == metadata.TransactionState) {
 			c.Violate(fmt.Sprintf("Metadata has %s as internal: %v", *t.Topic, t.IsInternal))
 		}
@@ -292,15 +299,18 @@ func (c *Cluster) learn(r *kmsg.MetadataResponse) {
 			}
 			part := history.Partition{Topic: *t.Topic, Index: p.Partition}
 			old, known := c.leaders[part]
+			// Leader epochs restart when a topic is recreated, so they are comparable only within one topic
+			// id. A missing id counts as the same topic.
 			same := t.TopicID == old.topic || t.TopicID == [16]byte{} || old.topic == [16]byte{}
 			if known && same && p.LeaderEpoch < old.epoch && p.LeaderEpoch >= 0 {
-				continue // stale
+				continue // the response is older than the cache
 			}
 			node, ok := where[p.Leader]
 			if !ok {
 				node = -1 // the broker is offline
 			}
 			noEpoch := p.LeaderEpoch < 0 // old Metadata versions have no leader epoch
+			// Keep the cached epoch, so that later responses can still be recognized as outdated.
 			if noEpoch && same {
 				p.LeaderEpoch = old.epoch
 			}

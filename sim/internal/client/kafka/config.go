@@ -16,7 +16,8 @@ type Config struct {
 	RestartPercent int           // percentage of retries at which an idempotent producer restarts with a new id
 	CompressedIn10 int           // how many of 10 batches are compressed
 	Topic          NewTopic      // template for created topics
-	Wall           func() record.Timestamp
+	// Wall returns the time of day, for record timestamps.
+	Wall func() record.Timestamp
 }
 
 // Seal builds the batch, and sometimes compresses it.

@@ -40,7 +40,9 @@ func DescribeMetadata(instance, rack, regex *string, names []string) string {
 // Dead is the state of a group that does not exist.
 const Dead = "Dead"
 
-// inspector sends the requests of Inspect in sequence.
+// inspector sends the requests of Inspect in sequence, each from the callback of the previous one:
+// ConsumerGroupDescribe, DescribeGroups if that finds no KIP-848 group, ListGroups, and one OffsetFetch per
+// partition.
 type inspector struct {
 	c         *Cluster
 	catalogue *Catalogue
@@ -59,8 +61,8 @@ func (c *Cluster) Inspect(group, topic string, partitions int, catalogue *Catalo
 	i.describe()
 }
 
-// ask sends a request to the coordinator. next handles the response and returns its error
-// code.
+// ask sends a request to the coordinator and passes the response to next, which either continues the
+// inspection and returns 0, or returns an error code. An error ends the inspection as failed.
 func (i *inspector) ask(req kmsg.Request, next func(resp kmsg.Response) (code int16)) {
 	i.c.AskCoordinator(i.group, req, func(resp kmsg.Response, err error) {
 		if err != nil || next(resp) != 0 {
@@ -86,6 +88,8 @@ func (i *inspector) describe() {
 		i.found.State, i.found.Assignor = g.State, g.AssignorName
 		for _, m := range g.Members {
 			has, target := i.numbers(&m.Assignment), i.numbers(&m.TargetAssignment)
+			// A member has reconciled once it owns its target assignment, and both it and that assignment
+			// are at the group's epoch.
 			if !slices.Equal(has, target) || m.MemberEpoch != g.Epoch || g.AssignmentEpoch != g.Epoch {
 				i.found.Moving = fmt.Sprintf("%s is at epoch %d of %d, owns %v, and its target is %v at epoch %d", m.MemberID, m.MemberEpoch, g.Epoch, has, target, g.AssignmentEpoch)
 			}
@@ -122,6 +126,7 @@ func (i *inspector) describeClassic() {
 	})
 }
 
+// numbers converts an assignment to the Catalogue's partition numbers, sorted.
 func (i *inspector) numbers(a *kmsg.Assignment) (all []int32) {
 	for _, t := range a.TopicPartitions {
 		for _, p := range t.Partitions {

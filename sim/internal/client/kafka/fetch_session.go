@@ -22,17 +22,18 @@ type Fetcher struct {
 
 // fetchSession is the client's state of one session.
 type fetchSession struct {
-	id, epoch int32 // of the next request; epoch 0 makes it a full fetch
-	began     clock.Instant
-	version   int16 // of the first request
-	topicID   [16]byte
+	id, epoch int32              // of the next request; epoch 0 makes it a full fetch
+	began     clock.Instant      // when the full fetch that started the session was queued
+	version   int16              // the Fetch version of that request
+	topicID   [16]byte           // as cached at that time; zero if it was unknown
 	conn      simnet.ConnID      // of the last response
 	parts     []sessionPartition // as of the last request
 	busy      bool               // a request is in flight
 	responses int                // incremental ones so far
 }
 
-// sessionPartition is a partition of a session.
+// sessionPartition is a partition of a session: its parameters as last requested, and what is needed to
+// check that the broker serves it fairly.
 type sessionPartition struct {
 	kmsg.FetchRequestTopicPartition
 	reported kmsg.FetchResponseTopicPartition // the last state that the broker reported
@@ -52,7 +53,8 @@ const evictable = 2 * time.Minute
 // establishedAfter is the number of incremental responses that show that a session works.
 const establishedAfter = 3
 
-// Established reports whether the session with a node works, or the node has declined one.
+// Established reports whether the session with a node works, or the node has declined one. In the second
+// case a full fetch has succeeded and left the epoch at 0.
 func (f *Fetcher) Established(node int) bool {
 	s := &f.sessions[node]
 	return s.responses >= establishedAfter || !s.busy && s.epoch == 0 && len(s.parts) > 0
@@ -87,9 +89,10 @@ func (s *fetchSession) known(partition int32) *sessionPartition {
 	return nil
 }
 
-// Fetch adds the wanted partitions to req and sends it. The answered callback gets the state of
-// every partition in the session, including those that an incremental response omits. It gets no
-// partitions if the session has ended.
+// Fetch adds the wanted partitions to req and sends it. The answered callback gets the state of every
+// partition in the session. For one that an incremental response omits, that is the last reported state, or
+// offsets of -1 if the state may be outdated. The callback gets neither partitions nor an error if the
+// broker has ended the session.
 func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition, answered func([]kmsg.FetchResponseTopicPartition, error)) {
 	s := &f.sessions[node]
 	s.next(f.topic, req, want)
@@ -126,7 +129,9 @@ func (f *Fetcher) Fetch(node int, req *kmsg.FetchRequest, want []kmsg.FetchReque
 		answers := make([]kmsg.FetchResponseTopicPartition, len(s.parts))
 		for i := range s.parts {
 			answers[i] = s.parts[i].reported
-			if a.bytes() > 0 && a.of(s.parts[i].Partition) == nil { // the broker may not have looked at it
+			// If the response has records, the broker may have filled it before it looked at an omitted
+			// partition, so the omission does not mean "unchanged".
+			if a.bytes() > 0 && a.of(s.parts[i].Partition) == nil {
 				answers[i] = unknown(s.parts[i].Partition)
 			}
 		}
@@ -141,7 +146,8 @@ func unknown(partition int32) kmsg.FetchResponseTopicPartition {
 	return p
 }
 
-// next fills in the session fields and the changed partitions of a request.
+// next makes want the session's partitions, and fills in req: the session id and epoch, the partitions that
+// are new or whose parameters have changed, and those to remove from the session.
 func (s *fetchSession) next(topic string, req *kmsg.FetchRequest, want []kmsg.FetchRequestTopicPartition) {
 	named, forgotten := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestForgottenTopic()
 	named.Topic, forgotten.Topic = topic, topic
@@ -155,7 +161,9 @@ func (s *fetchSession) next(topic string, req *kmsg.FetchRequest, want []kmsg.Fe
 		if old != nil {
 			part.reported, part.starved, part.omitted, part.most = old.reported, old.starved, old.omitted, old.most
 		}
-		if old == nil || old.reported.ErrorCode != 0 || old.reported.PreferredReadReplica >= 0 { // the broker repeats these
+		// An error or a preferred read replica is not carried over. The broker repeats it in every response
+		// for as long as it applies.
+		if old == nil || old.reported.ErrorCode != 0 || old.reported.PreferredReadReplica >= 0 {
 			part.reported = unknown(w.Partition)
 		}
 		if old == nil || old.FetchOffset != w.FetchOffset || old.PartitionMaxBytes != w.PartitionMaxBytes || old.CurrentLeaderEpoch != w.CurrentLeaderEpoch {
@@ -182,9 +190,11 @@ func (s *fetchSession) next(topic string, req *kmsg.FetchRequest, want []kmsg.Fe
 // end makes the next request start a new session.
 func (s *fetchSession) end() { s.epoch, s.parts, s.responses = 0, nil, 0 }
 
-// update applies a response and returns what is wrong with it, or "". safe says that the
-// broker has no reason to end the session. In a cluster it has one whenever it may have lost
-// leadership, because omitting a partition would claim that nothing changed.
+// update applies a response that arrived on conn, and returns what is wrong with it, or "".
+//
+// safe says that the broker has no reason to drop the session: it is the only node, and the session is too
+// young to be evicted. In a cluster a broker drops sessions whenever it may have lost leadership, because
+// omitting a partition would claim that nothing changed.
 func (s *fetchSession) update(a *fetchExchange, conn simnet.ConnID, safe bool) string {
 	same, resp := conn == s.conn, a.resp
 	s.conn = conn
@@ -194,13 +204,15 @@ func (s *fetchSession) update(a *fetchExchange, conn simnet.ConnID, safe bool) s
 		if resp.ErrorCode == CodeSessionNotFound {
 			s.id = 0
 		}
+		// On a new connection any session error is allowed, since the broker may have restarted. On the same
+		// one only FETCH_SESSION_ID_NOT_FOUND is, and only if the broker may have dropped the session.
 		if same && (safe || resp.ErrorCode != CodeSessionNotFound) {
 			return "ends a session without a cause: " + CodeName(resp.ErrorCode)
 		}
 		return ""
 	case a.full():
 		s.id, s.version, s.responses = resp.SessionID, resp.Version, 0
-		s.epoch = min(s.id, 1)
+		s.epoch = min(s.id, 1) // id 0 means that the broker has declined a session, so the next fetch is full too
 	case resp.SessionID != s.id:
 		return fmt.Sprintf("ends a session without a cause: request has id %d, response has %d", s.id, resp.SessionID)
 	default:
@@ -233,6 +245,7 @@ func (f *sessionPartition) update(a *fetchExchange) string {
 			return "keeps omitting a partition"
 		}
 	}
+	// waits says that the partition has records to read, but got none, and no error or redirection either.
 	waits := f.reported.ErrorCode == 0 && f.reported.PreferredReadReplica < 0 && len(f.reported.RecordBatches) == 0 && f.FetchOffset < f.reported.HighWatermark
 	switch {
 	case !waits:

@@ -31,7 +31,8 @@ func (c *Cluster) Authenticate(port simnet.Port, draw func(*rand.Rand) Login) {
 	}
 }
 
-// Opened implements simnet.Peer.
+// Opened starts the handshake of a new connection: ApiVersions in a random version and, if the port requires
+// SASL, a newly drawn login before or after it. It implements simnet.Peer.
 func (s *Session) Opened(c simnet.ConnID) {
 	if c != s.conn {
 		return
@@ -94,11 +95,13 @@ func (s *Session) handleHandshakeResponse(resp kmsg.Response) bool {
 			return false
 		}
 	case *kmsg.SASLAuthenticateResponse:
+		// A failed login is no violation, since clients also try wrong credentials.
 		if r.ErrorCode != 0 {
 			s.net.Close(s.conn, simnet.Dialer)
 			s.lost()
 			return false
 		}
+		// A client that re-authenticates does so after half of the session's lifetime.
 		if s.renewAt = clock.Never; s.login.Renews && r.SessionLifetimeMillis > 0 {
 			s.renewAt = s.k.Now().Add(time.Duration(r.SessionLifetimeMillis) * time.Millisecond / 2)
 		}

@@ -49,21 +49,23 @@ type Session struct {
 
 	state       state
 	conn        simnet.ConnID
-	versions    map[int16]versions // by API
+	versions    map[int16]versions // the versions that the node offers, by API
 	required    map[int16]versions // the versions that Cluster.Require allows, by API
 	chosen      map[int16]int16    // the versions in use on this connection
-	correlation int32
-	waiting     []*pending // not sent yet
-	inFlight    []*pending // sent, oldest first
+	correlation int32              // the correlation id of the latest request sent
+	waiting     []*pending         // not sent yet
+	inFlight    []*pending         // sent, oldest first
+	// requests has every unfinished request by its id. lastRequest is the latest id given out.
 	requests    map[uint64]*pending
 	lastRequest uint64
-	in          []byte
-	epochs      epochs // of this connection
+	in          []byte // the received start of an incomplete frame
+	epochs      epochs // leader epochs seen on this connection
 	failFast    bool   // queued requests fail with the connection
 	unchecked   bool   // responses are not checked against the protocol
-	earlyFetch  int32  // the latest correlation id when a Fetch last returned early, or 0
+	earlyFetch  int32  // see checkFetch; 0 until a Fetch has returned too early
 }
 
+// state is the state of a session's connection.
 type state uint8
 
 const (
@@ -79,6 +81,7 @@ const maxFrame = 64 << 20
 
 type versions struct{ min, max int16 }
 
+// pending is a request that is queued or in flight.
 type pending struct {
 	id           uint64
 	req          kmsg.Request
@@ -111,7 +114,8 @@ func NewSession(k *kernel.Kernel, net *simnet.Net, client int, from, to simnet.H
 // within Ask.
 func (s *Session) Ask(req kmsg.Request, answer Answer) { s.AskUnless(nil, req, answer) }
 
-// AskUnless is Ask for a request that is dropped if stale returns true before it is sent.
+// AskUnless is Ask for a request that may become obsolete while it is queued. If stale returns true when the
+// request is about to be sent, it fails with ErrNotSent.
 func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) {
 	p := &pending{req: req, answer: answer, stale: stale}
 	if r, ok := req.(*kmsg.ProduceRequest); ok {
@@ -120,7 +124,8 @@ func (s *Session) AskUnless(stale func() bool, req kmsg.Request, answer Answer) 
 	s.enqueue(p)
 }
 
-// enqueue queues a request until the connection is ready.
+// enqueue queues a request and starts its timeout. Even on a ready connection it is sent from a later event,
+// so that its callback never runs within the caller.
 func (s *Session) enqueue(p *pending) {
 	s.lastRequest++
 	p.id = s.lastRequest
@@ -141,7 +146,7 @@ func (s *Session) dial() {
 	s.conn = s.net.Dial(s.from, s.to, s.port, s)
 }
 
-// Happen implements kernel.Handler.
+// Happen handles the session's timers. It implements kernel.Handler.
 func (s *Session) Happen(what kernel.What, arg uint64) {
 	switch what {
 	case whatDialOrFlush:
@@ -157,9 +162,11 @@ func (s *Session) Happen(what kernel.What, arg uint64) {
 	case whatTimeout:
 		p := s.requests[arg]
 		if p == nil {
-			return
+			return // it has already finished
 		}
 		s.k.Trace.Event(s.name, "timeout", uint64(p.req.Key()), p.id, 0)
+		// A request that is still queued fails as not sent. A connection attempt that has taken that long is
+		// abandoned.
 		for i, w := range s.waiting {
 			if w == p {
 				s.waiting = append(s.waiting[:i:i], s.waiting[i+1:]...)
@@ -171,11 +178,13 @@ func (s *Session) Happen(what kernel.What, arg uint64) {
 				return
 			}
 		}
+		// The request is in flight. Responses arrive in order, so the whole connection is given up.
 		s.net.Close(s.conn, simnet.Dialer)
 		s.lost()
 	}
 }
 
+// finish ends a request: it checks the response, if there is one, and calls the callback.
 func (s *Session) finish(p *pending, resp kmsg.Response, err error) {
 	delete(s.requests, p.id)
 	if resp != nil && !s.unchecked {
@@ -199,7 +208,8 @@ func (s *Session) deliver(p *pending, resp kmsg.Response, err error) {
 	p.answer(resp, err)
 }
 
-// lost fails the requests in flight on a closed connection, and with failFast the queued ones.
+// lost handles the end of the connection. It fails the requests in flight, and with failFast the queued
+// ones, and starts the backoff before the next dial.
 func (s *Session) lost() {
 	flying, waiting := s.inFlight, s.waiting
 	s.inFlight = nil
@@ -244,8 +254,10 @@ func (s *Session) flush() {
 			s.finish(p, nil, ErrNotSent)
 			continue
 		}
+		// pickVersion sets the request's version. An incremental fetch overrides it with that of the fetch
+		// session's first request, because a session identifies topics either by name or by id throughout.
 		if s.pickVersion(p.req); p.fetchSession != nil && p.fetchSession.epoch > 0 {
-			p.req.SetVersion(p.fetchSession.version) // a session uses either names or ids
+			p.req.SetVersion(p.fetchSession.version)
 		}
 		s.send(p)
 	}
@@ -265,12 +277,13 @@ func (s *Session) send(p *pending) {
 	s.net.Send(s.conn, simnet.Dialer, frame)
 }
 
-// Received implements simnet.Peer.
+// Received splits the bytes from the node into frames, each with a 4-byte size prefix, and handles the
+// complete ones. It implements simnet.Peer.
 func (s *Session) Received(c simnet.ConnID, data []byte) {
 	if c != s.conn {
 		return
 	}
-	// s.in holds the start of an incomplete frame.
+	// Continue an incomplete frame, and wait for more if it is still incomplete.
 	if len(s.in) > 0 {
 		s.in = append(s.in, data...)
 		if data = s.in; len(data) < 4 {
@@ -279,10 +292,10 @@ func (s *Session) Received(c simnet.ConnID, data []byte) {
 		if size := int(binary.BigEndian.Uint32(data)); size <= maxFrame && len(data) < 4+size {
 			return
 		}
-		s.in = nil // responses point into it
+		s.in = nil // decoded responses refer to the buffer, so it cannot be reused
 	}
 	for {
-		size := 0
+		size := 0 // stays 0 if the prefix is incomplete
 		if len(data) >= 4 {
 			if size = int(binary.BigEndian.Uint32(data)); size < 4 || size > maxFrame {
 				s.abort(fmt.Sprintf("frame of %d bytes", size))
@@ -314,6 +327,8 @@ func (s *Session) take(frame []byte) bool {
 	}
 	body := frame[4:]
 	resp := p.req.ResponseKind()
+	// The header of a flexible response ends with a count of tagged fields, which must be 0. The header of
+	// ApiVersions never has one.
 	if resp.IsFlexible() && resp.Key() != kmsg.ApiVersions.Int16() {
 		if len(body) == 0 || body[0] != 0 {
 			s.abort("response header without tags")
@@ -329,7 +344,7 @@ func (s *Session) take(frame []byte) bool {
 	s.k.Trace.Event(s.name, "answer", uint64(resp.Key()), uint64(p.correlation), uint64(len(frame)))
 	conn := s.conn
 	s.finish(p, resp, nil)
-	return s.conn == conn
+	return s.conn == conn // the callback may have closed the connection
 }
 
 // abort reports a protocol violation and closes the connection.

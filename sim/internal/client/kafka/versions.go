@@ -27,7 +27,9 @@ func (s *Session) unsupported(p *pending) bool {
 	return required && (!offered || got.max < want.min)
 }
 
-// pickVersion draws a supported version once per connection and API, preferring the newest.
+// pickVersion sets the version of a request. It draws one version per connection and API, which at least
+// half of the time is the newest, and adjusts it to the range that can express this request. If there is no
+// usable version, it reports a violation and closes the connection.
 func (s *Session) pickVersion(req kmsg.Request) {
 	v, ok := s.versions[req.Key()]
 	if !ok {
@@ -53,7 +55,8 @@ func (s *Session) pickVersion(req kmsg.Request) {
 	req.SetVersion(min(max(chosen, lo), hi))
 }
 
-// minVersion returns the first version that can express the request.
+// minVersion returns the first version that can express the request: the one that introduced the field or
+// value tested in each case. Produce 3 and Fetch 4 are the first with record batches.
 func minVersion(req kmsg.Request) int16 {
 	switch r := req.(type) {
 	case *kmsg.ProduceRequest:
@@ -116,6 +119,7 @@ func minVersion(req kmsg.Request) int16 {
 			return 1
 		}
 	case *kmsg.ElectLeadersRequest:
+		// Tagged fields need a flexible version.
 		if r.UnknownTags.Len() > 0 {
 			return 2
 		}
@@ -124,12 +128,11 @@ func minVersion(req kmsg.Request) int16 {
 	return 0
 }
 
-// topicIDs is the first version of Fetch and Produce that names topics by id. The others
-// are those of OffsetCommit and OffsetFetch, and of TxnOffsetCommit.
+// The first versions that identify topics by id.
 const (
-	topicIDs          = 13
-	offsetTopicIDs    = 10
-	txnOffsetTopicIDs = 6
+	topicIDs          = 13 // Fetch and Produce
+	offsetTopicIDs    = 10 // OffsetCommit and OffsetFetch
+	txnOffsetTopicIDs = 6  // TxnOffsetCommit
 )
 
 // maxVersion returns the last version that does not need a topic id that the request lacks.

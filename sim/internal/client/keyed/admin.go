@@ -17,6 +17,8 @@ import (
 // and reassigns partitions.
 func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration) *Client {
 	return w.start(cluster, turns, maxPause, func(c *Client) {
+		// A topic with unclean elections keeps its cleanup.policy and gets no DeleteRecords, because its log
+		// start must not move.
 		switch t, dice := w.pick(c.rng), c.rng.IntN(10); {
 		case dice < 2 && w.Reassign:
 			what, req := w.DrawReassignment(t.Partition(), c.cluster.Nodes(), c.rng)

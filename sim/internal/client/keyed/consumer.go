@@ -45,6 +45,7 @@ func (w *Workload) StartConsumer(cluster *kafka.Cluster, turns *schedule.Turns, 
 // batches.
 func (positions consumer) seek(c *Client, t Topic, target record.Timestamp) {
 	p := t.Partition()
+	// known is the end of the records that any client has seen before the request is sent.
 	known := c.Watcher.Known(p)
 	c.askLeader("list offsets of", p, kafka.ListOffset(p, target, -1), func(resp kmsg.Response) {
 		got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
@@ -53,9 +54,9 @@ func (positions consumer) seek(c *Client, t Topic, target record.Timestamp) {
 		}
 		offset := record.Offset(got.Offset)
 		switch {
-		case t.Unclean || target == kafka.Earliest:
+		case t.Unclean || target == kafka.Earliest: // not checked; an unclean election may shorten the log
 		case target == kafka.Latest:
-			c.Watcher.Ends(p, known, offset)
+			c.Watcher.Ends(p, known, offset) // checks that the log end is not below known
 		default:
 			c.Found(p, target, known, cleanup.Found{Offset: offset, Timestamp: record.Timestamp(got.Timestamp)})
 		}
@@ -65,6 +66,8 @@ func (positions consumer) seek(c *Client, t Topic, target record.Timestamp) {
 	})
 }
 
+// fetch reads from the topic's position with a random size limit, and advances the position. A position that
+// is out of range is dropped.
 func (positions consumer) fetch(c *Client, t Topic) {
 	p, from := t.Partition(), positions[t]
 	c.askLeader("fetch", p, t.Fetch(from, 1<<c.rng.IntN(16)), func(resp kmsg.Response) {
@@ -92,11 +95,14 @@ func (t Topic) Fetch(from record.Offset, maxBytes int32) kmsg.Request {
 	return req
 }
 
-// Consume reports the batches of a fetch response to the Watcher, and returns those
-// before the first corrupt one.
+// Consume reports the batches of a fetch response to the Watcher, and returns those before the first corrupt
+// one. from is the fetch offset.
 func (w *Workload) Consume(p history.Partition, from record.Offset, data []byte) (batches []record.Batch) {
 	for len(data) > 0 {
 		b, rest, err := record.Cut(data)
+		// A batch is unexpected if it leaves a gap after the previous one, if it ends at or before the
+		// position, or if the Watcher rejects it. A gap is allowed only before the first batch, and Skipped
+		// checks that one.
 		if err == nil && (len(batches) > 0 && b.BaseOffset() > from || b.NextOffset() <= from || !w.Watcher.Served(p, b)) {
 			err = fmt.Errorf("unexpected batch [%d, %d)", b.BaseOffset(), b.NextOffset())
 		}

@@ -18,8 +18,9 @@ import (
 type producer struct {
 	idempotent bool
 	id         *record.Producer // nil until InitProducerId has succeeded
-	sequences  map[Topic]record.Sequence
-	unacked    map[Topic]record.Batch // sent again until it is acknowledged
+	// sequences has the base sequence of the next batch for each topic.
+	sequences map[Topic]record.Sequence
+	unacked   map[Topic]record.Batch // sent again until it is acknowledged
 }
 
 // StartProducer starts a producer. An idempotent one sometimes ignores an
@@ -47,6 +48,7 @@ func (p *producer) initID(c *Client) {
 	})
 }
 
+// produce sends one batch to t. An idempotent producer repeats its unacknowledged batch, if it has one.
 func (p *producer) produce(c *Client, t Topic) {
 	sequenced := p.idempotent && !t.Unclean // an unclean election loses sequences
 	batch := p.unacked[t]
@@ -65,6 +67,8 @@ func (p *producer) produce(c *Client, t Topic) {
 				delete(p.unacked, t)
 			}
 		case kerr.OutOfOrderSequenceNumber.Code, kerr.DuplicateSequenceNumber.Code, kerr.UnknownProducerID.Code:
+			// The producer's sequences are always correct, so this is a violation unless the Watcher knows
+			// of a reason why the broker lost them. The producer continues with a new id.
 			c.Watcher.Refused(t.Partition(), kerr.TypedErrorForCode(got.ErrorCode).Message)
 			p.id = nil
 		}
@@ -109,7 +113,7 @@ func (c *Client) drawBatch(producer *record.Producer) record.Batch {
 		case dice == 1:
 			key = []byte{}
 		case dice < 10:
-			at += record.Timestamp(c.rng.IntN(1200) - 1000)
+			at += record.Timestamp(c.rng.IntN(1200) - 1000) // out of order: up to 1 s earlier or 0.2 s later
 		case dice < 20 && compression != codec.Snappy:
 			headers = []record.Header{{Key: "h", Value: key}}
 		}

@@ -10,15 +10,16 @@ import (
 // claims is one member's state during an assignment: the partitions that it reports as owned,
 // and those that it gets.
 type claims struct {
-	id, sort   string
+	id, sort   string // the member id, and the key by which members are ordered
 	generation int32
 	owned      []int32
 	gets       []int32
 }
 
-// assign is the leader's assignor. Members keep their partitions up to a quota, and the rest
-// go to those with the fewest. A partition that a cooperative member must revoke stays
-// unassigned in this round.
+// assign is the group leader's assignor in the classic protocol. Cooperative members keep their partitions
+// up to a quota, which is an even share rounded up. The other partitions go to the members with the fewest.
+// A partition that a cooperative member must revoke stays unassigned until the next rebalance. assign sets
+// m.planned to the number of partitions that it has considered.
 func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroupRequestGroupAssignment {
 	var all []*claims
 	for i := range members {
@@ -41,7 +42,7 @@ func (m *Member) assign(members []kmsg.JoinGroupResponseMember) []kmsg.SyncGroup
 	}
 	slices.SortFunc(all, func(a, b *claims) int { return strings.Compare(a.sort, b.sort) }) //pawl:total-order member ids differ
 	if !m.cfg.Cooperative {
-		n := m.rng.IntN(len(all)) // so that partitions move
+		n := m.rng.IntN(len(all)) // rotate the order, so that partitions move between members
 		all = append(all[n:len(all):len(all)], all[:n]...)
 	}
 	m.planned = m.cfg.Partitions()

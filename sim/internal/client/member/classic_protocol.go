@@ -25,6 +25,8 @@ func (m *Member) joinClassic() {
 	if !m.cfg.Cooperative {
 		m.drop(m.owned)
 	}
+	// The version of the subscription varies. Version 2 adds the generation, which cooperative members need,
+	// and version 3 the rack.
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.Version, meta.Topics, meta.Generation = int16(1+m.rng.IntN(3)), []string{m.cfg.Topic}, m.generation
 	if m.cfg.Cooperative || m.rack != nil {
@@ -63,6 +65,7 @@ func (m *Member) joined(r *kmsg.JoinGroupResponse) {
 	if m.handleError(r.ErrorCode) {
 		return
 	}
+	// The response must have a member id, and a dynamic member that already has one must keep it.
 	if r.MemberID == "" || m.identity.ID != "" && m.cfg.Instance == "" && r.MemberID != m.identity.ID {
 		m.fast.Violate("JoinGroup returns another member id")
 	}
@@ -143,6 +146,8 @@ func (m *Member) sync() {
 	})
 }
 
+// heartbeatClassic sends a Heartbeat. Success confirms a stable member's assignment. A misbehaving member
+// sometimes ignores REBALANCE_IN_PROGRESS and keeps sending heartbeats instead of rejoining.
 func (m *Member) heartbeatClassic() {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group, req.Generation, req.MemberID, req.InstanceID = m.cfg.Group, m.generation, m.identity.ID, m.instance()
@@ -170,6 +175,7 @@ func (m *Member) heartbeatClassic() {
 		if m.state == memberStable {
 			m.rebalanceFrom = asked
 			m.reportAssignment(asked, m.owned)
+			// The leader starts a rebalance if the topic has partitions that its assignment does not cover.
 			if m.leads && m.planned < m.cfg.Partitions() {
 				m.count("member leads a group whose topic has grown")
 				m.state = memberJoining
@@ -206,6 +212,7 @@ func (m *Member) leave() {
 		for _, one := range r.Members {
 			code = max(code, one.ErrorCode)
 		}
+		// The member had already been removed. The checker decides whether its session could have expired.
 		if code == kafka.CodeUnknownMember {
 			m.checker.Expelled(who, told, m.k.Now(), "UNKNOWN_MEMBER_ID for LeaveGroup")
 		}

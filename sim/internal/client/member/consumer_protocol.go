@@ -23,7 +23,7 @@ func (m *Member) heartbeatConsumer() {
 	}
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = m.cfg.Group, m.identity.ID, m.generation, m.instance()
-	req.RebalanceTimeoutMillis = -1
+	req.RebalanceTimeoutMillis = -1 // unchanged
 	if m.full {
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = int32(m.cfg.Rebalance/time.Millisecond), m.subscription.names
 		if len(m.cfg.Choices) > 0 {
@@ -38,6 +38,7 @@ func (m *Member) heartbeatConsumer() {
 		}
 	}
 	asked, sentPattern := m.k.Now(), m.subscription.match
+	// m.unanswered is when the first heartbeat since the last successful response was sent.
 	if m.unanswered == clock.Never {
 		m.unanswered = asked
 	}
@@ -65,16 +66,20 @@ func (m *Member) heartbeatConsumer() {
 		if r.Assignment != nil {
 			m.assigned(r.Assignment)
 		}
+		// With nothing to revoke, the coordinator cannot have started the rebalance timeout before this
+		// request.
 		if len(m.revoking) == 0 {
 			m.rebalanceFrom = asked
 		}
 		m.unanswered = clock.Never
+		// The response confirms only the partitions that the member need not revoke.
 		m.reportAssignment(asked, slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(m.revoking, p) }))
 		m.scheduleHeartbeat()
 	})
 }
 
-// expects reports whether an error is possible for a member that is not leaving.
+// expects reports whether a correct coordinator may return code to a heartbeat with the given member epoch.
+// Epoch 0 joins the group, and creates it if necessary. It must not be called for a leave heartbeat.
 func (m *Member) expects(code int16, epoch int32) bool {
 	switch code {
 	case kafka.CodeGroupNotFound:
@@ -87,10 +92,13 @@ func (m *Member) expects(code int16, epoch int32) bool {
 	return true
 }
 
-// assigned applies an assignment. Revocation may be delayed.
+// assigned applies an assignment. New partitions are owned at once. Those that the assignment lacks go to
+// m.revoking and stay owned until m.revokeAt, which is delayed half of the time.
 func (m *Member) assigned(a *kmsg.ConsumerGroupHeartbeatResponseAssignment) {
 	var mine []int32
 	for _, t := range a.Topics {
+		// An assigned topic must be in the subscription. The check is skipped for a deleted topic, and while
+		// the coordinator has not been sent the current subscription (m.full).
 		if name := m.cfg.Catalogue.TopicName(t.TopicID); name != "" && !m.full && !m.subscription.To(name) {
 			m.fast.Violate(fmt.Sprintf("ConsumerGroupHeartbeat assigns %s to a member that subscribes to %v", name, m.subscription))
 		}
@@ -112,8 +120,10 @@ func (m *Member) assigned(a *kmsg.ConsumerGroupHeartbeatResponseAssignment) {
 			m.revokeAt = m.revokeAt.Add(kernel.Between(m.rng, 0, min(m.cfg.Rebalance, m.cfg.Session)/2))
 		}
 	}
+	// A new revocation starts the rebalance timeout. The coordinator may have demanded it first in a
+	// response that was lost, so the timeout counts from the first unanswered heartbeat.
 	if !slices.Equal(m.revoking, lost) {
-		m.rebalanceFrom = m.unanswered // earlier revocations were complete by then
+		m.rebalanceFrom = m.unanswered
 	}
 	m.revoking = lost
 	for _, p := range mine {

@@ -7,7 +7,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
-// read fetches one owned partition, or with a fetch session all that one node leads.
+// read fetches a random owned partition. With a fetch session it fetches all owned partitions that have the
+// same leader as that one. The fetch does not wait for records, and its response is ignored if the member
+// has restarted meanwhile (m.incarnation has changed).
 func (m *Member) read() {
 	owned := kafka.OfFirstTopic(m.owned)
 	if len(owned) == 0 {
@@ -34,7 +36,8 @@ func (m *Member) read() {
 	})
 }
 
-// readAll fetches the owned partitions that a node leads.
+// readAll fetches the owned partitions that a node leads, unless a fetch to that node is in flight. It
+// starts a lookup for each partition whose leader is unknown. node may be -1, and then nothing is fetched.
 func (m *Member) readAll(node int, req *kmsg.FetchRequest) {
 	var want []kmsg.FetchRequestTopicPartition
 	for _, p := range kafka.OfFirstTopic(m.owned) {

@@ -18,10 +18,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Member is a consumer in a group. It joins, reads and commits. Until StopMisbehaving it also stalls
-// beyond its session timeout, crashes, leaves and returns.
+// Member is a consumer in a group. It joins, reads and commits. Until StopMisbehaving it also stalls beyond
+// its session timeout, crashes, leaves and returns. A Member thus stands for a series of processes. It
+// reports what it is assigned and what it revokes to the ownership checker.
 //
-// One membership request is in flight at a time, beside commits and fetches.
+// It acts in turns, which are the times at which the run's schedule calls Happen. Each turn sends at most
+// one membership request (a join, a sync or a heartbeat), whose response schedules the next turn. Commits
+// and fetches run beside those requests.
 type Member struct {
 	k       *kernel.Kernel
 	fast    *kafka.Cluster // for requests that return at once
@@ -31,35 +34,36 @@ type Member struct {
 	cfg     Config
 	checker *ownership.Judge
 
-	number        int
-	incarnation   int
+	number        int // distinguishes the members of a run
+	incarnation   int // counts the calls of newID
 	identity      ownership.Member
 	state         memberState
-	generation    int32
+	generation    int32          // the generation or member epoch; -1 outside the group
 	confirmed     ownership.Told // the response that last confirmed owned; zero if it must rejoin
 	owned         []int32        // sorted, numbered by the Catalogue
-	revoking      []int32        // of owned, under KIP-848
-	revokeAt      clock.Instant
-	revocations   int           // counts revocations
-	lost          int           // requests without a response since the last confirmation
-	unanswered    clock.Instant // when the first heartbeat since the last response was sent
-	rebalanceFrom clock.Instant // the earliest time at which its rebalance timeout can have started
-	full          bool          // the next heartbeat sends every field
-	protocol      *string       // of the generation
-	plan          []kmsg.SyncGroupRequestGroupAssignment
-	leads         bool // it is the leader of this classic generation
-	planned       int  // the number of partitions in plan
-	positions     map[int32]int64
-	fetcher       *kafka.Fetcher  // if it keeps fetch sessions
-	committed     map[int32]int64 // acknowledged commits of this process
-	subscription  Subscription
-	rack          *string // or nil
-	assignor      string  // its preference under KIP-848, or empty
+	revoking      []int32        // the part of owned that it must revoke (KIP-848)
+	revokeAt      clock.Instant  // when it will revoke them
+	revocations   int            // counts the calls of drop that revoked something
+	lost          int            // requests with an unknown outcome since the last confirmation
+	unanswered    clock.Instant  // when the first heartbeat since the last response was sent
+	rebalanceFrom clock.Instant  // the earliest time at which its rebalance timeout can have started
+	full          bool           // the next heartbeat sends every field
+	protocol      *string        // of the generation
+	// plan is the assignment that it has computed as the leader, until SyncGroup succeeds.
+	plan         []kmsg.SyncGroupRequestGroupAssignment
+	leads        bool            // it is the leader of this classic generation
+	planned      int             // the number of partitions in plan
+	positions    map[int32]int64 // the next offset to fetch, by partition
+	fetcher      *kafka.Fetcher  // if it keeps fetch sessions
+	committed    map[int32]int64 // acknowledged commits of this process
+	subscription Subscription
+	rack         *string // or nil
+	assignor     string  // its preference under KIP-848, or empty
 
-	request     uint64 // identifies the request in flight; other responses are ignored
+	request     uint64 // identifies the current request and timer; incrementing it cancels them
 	wellBehaved bool
 	quiet       bool // neither reads nor commits
-	ended       bool
+	ended       bool // it is gone for good and takes no more turns
 
 	// Done counts its actions by name.
 	Done map[string]int64
@@ -76,9 +80,9 @@ type Config struct {
 	Cooperative  bool             // classic protocol only
 	Twin         bool             // another process has the same instance id
 	Mixed        bool             // the group has members of both protocols
-	Session      time.Duration
-	Rebalance    time.Duration
-	Heartbeat    time.Duration // the interval that a KIP-848 coordinator must announce; zero for any
+	Session      time.Duration    // the session timeout
+	Rebalance    time.Duration    // the rebalance timeout
+	Heartbeat    time.Duration    // the interval that a KIP-848 coordinator must announce; zero for any
 }
 
 type memberState uint8
@@ -106,7 +110,9 @@ func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, num
 	if fast.Nodes() > 1 {
 		fast.Learn(history.Partition{Topic: cfg.Topic})
 	}
-	if rng := k.Stream("member says", uint64(number)); cfg.Instance != "" { // the next process of the instance inherits these
+	// Static members and half of the others have a rack and a preferred assignor. The rack is an arbitrary
+	// string: the instance id or the client's name.
+	if rng := k.Stream("member says", uint64(number)); cfg.Instance != "" {
 		m.rack, m.assignor = &m.cfg.Instance, anyAssignor(rng)
 	} else if rng.IntN(2) == 0 {
 		m.rack, m.assignor = &fast.Name, anyAssignor(rng)
@@ -117,6 +123,7 @@ func New(k *kernel.Kernel, fast, slow *kafka.Cluster, turns *schedule.Turns, num
 
 func anyAssignor(rng *rand.Rand) string { return [...]string{"uniform", "range"}[rng.IntN(2)] }
 
+// count counts an action in Done and adds it to the trace.
 func (m *Member) count(what string) {
 	m.Done[what]++
 	m.k.Trace.Event(m.fast.Name, what, uint64(m.number), uint64(m.generation), uint64(len(m.owned)))
@@ -133,7 +140,8 @@ func (m *Member) scheduleHeartbeat() {
 // retry schedules the next turn after a backoff.
 func (m *Member) retry() { m.scheduleTurn(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.Session/10)) }
 
-// Happen implements kernel.Handler.
+// Happen runs one turn, unless it was cancelled. arg is the value of m.request when the turn was scheduled.
+// It implements kernel.Handler.
 func (m *Member) Happen(_ kernel.What, arg uint64) {
 	if arg != m.request || m.ended {
 		return
@@ -163,6 +171,7 @@ func (m *Member) begin() {
 	m.owned, m.revoking, m.positions, m.committed, m.generation = nil, nil, map[int32]int64{}, map[int32]int64{}, -1
 	m.choose()
 	m.state = memberJoining
+	// Two in three members use fetch sessions. The draw is the same for every process of a member.
 	if m.k.Stream("member fetches", uint64(m.number)).IntN(3) > 0 {
 		m.fetcher = kafka.NewFetcher(m.fast, m.cfg.Topic)
 	}
@@ -177,6 +186,8 @@ func (m *Member) newID() {
 	}
 }
 
+// join sends the request that joins the group. For a static member it first tells the checker that earlier
+// member ids of the instance may be fenced from now on.
 func (m *Member) join() {
 	if m.cfg.Instance != "" {
 		m.checker.Replaces(m.identity)
@@ -215,7 +226,7 @@ func (m *Member) misbehave() bool {
 		m.count("member dies")
 		m.die()
 		m.scheduleTurn(kernel.Between(m.rng, 0, 3*m.cfg.Session/2))
-	case dice == 2 && (m.cfg.Instance == "" || m.cfg.Consumer):
+	case dice == 2 && (m.cfg.Instance == "" || m.cfg.Consumer): // a classic static member never sends LeaveGroup
 		m.count("member leaves")
 		m.leave()
 		m.die()
@@ -268,19 +279,22 @@ func (m *Member) drop(partitions []int32) {
 	m.owned = slices.DeleteFunc(slices.Clone(m.owned), func(p int32) bool { return slices.Contains(gone, p) })
 }
 
-// guaranteedMembership returns how long membership is guaranteed after a request was sent.
+// guaranteedMembership returns for how long after asked, the time at which a successful request was sent,
+// the coordinator must keep the member: until its session or its rebalance timeout can expire.
 func (m *Member) guaranteedMembership(asked clock.Instant) time.Duration {
 	return min(m.cfg.Session, m.rebalanceFrom.Add(m.cfg.Rebalance).Sub(asked))
 }
 
-// reportAssignment reports a confirmed assignment to the checker.
+// reportAssignment tells the checker that the response to a request sent at asked has confirmed the member's
+// ownership of the given partitions.
 func (m *Member) reportAssignment(asked clock.Instant, of []int32) {
 	m.confirmed = ownership.Told{Generation: m.generation, Asked: asked, Heard: m.k.Now(), Lasts: m.guaranteedMembership(asked)}
 	m.lost = 0
 	m.checker.Holds(m.identity, m.confirmed, of)
 }
 
-// ask sends a membership request. answer is not called if the process has ended.
+// ask sends a membership request to the coordinator. answer is not called if the process has ended or the
+// request was cancelled meanwhile.
 func (m *Member) ask(c *kafka.Cluster, req kmsg.Request, answer func(resp kmsg.Response, err error)) {
 	m.request++
 	asking := m.request
@@ -304,7 +318,8 @@ func (m *Member) expelled(code int16) {
 	}
 }
 
-// handleError reacts to an error code, and reports whether it is one.
+// handleError reports whether code is an error. If so, it updates the member's state and schedules the next
+// turn, so the caller has nothing left to do.
 func (m *Member) handleError(code int16) bool {
 	switch code {
 	case 0:
@@ -366,6 +381,8 @@ func (m *Member) commit() {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.Generation, req.MemberID, req.InstanceID = m.cfg.Group, m.confirmed.Generation, m.identity.ID, m.instance()
 	req.Topics = append(req.Topics, topic)
+	// The response may arrive after the member has changed or restarted, so the callback uses these values
+	// from the time of sending.
 	who, told, sent, committed, gaveUp := m.identity, m.confirmed, m.k.Now(), m.committed, m.revocations
 	m.fast.AskCoordinator(m.cfg.Group, req, func(resp kmsg.Response, err error) {
 		r, ok := resp.(*kmsg.OffsetCommitResponse)
@@ -379,12 +396,14 @@ func (m *Member) commit() {
 			if p.ErrorCode != 0 {
 				m.checker.Refused++
 				m.forgetCoordinatorOn(p.ErrorCode)
+				// The member epoch may have advanced meanwhile. That must not fail the commit of a member
+				// that has revoked nothing since it sent it.
 				if p.ErrorCode == kafka.CodeStaleMemberEpoch && gaveUp == m.revocations {
 					m.checker.Violate("a partition's owner can commit", "commit of %s rejected for partition %d, which it has owned since epoch %d at least", who.ID, p.Partition, told.Generation)
 				}
 				continue
 			}
-			m.checker.Commits(who, told, p.Partition, sent)
+			m.checker.Commits(who, told, p.Partition, sent) // checks that no later owner had the partition by then
 			for _, asked := range topic.Partitions {
 				if asked.Partition == p.Partition {
 					committed[p.Partition] = asked.Offset

@@ -34,7 +34,7 @@ type Operator struct {
 type OperatorConfig struct {
 	Every       time.Duration // longest pause between two changes
 	Topic       string
-	Partitions  int
+	Partitions  int        // initial number of partitions of Topic
 	Grown       func() int // current number of partitions
 	Most        int        // maximum number of partitions
 	Replication int        // replicas of a partition
@@ -77,7 +77,9 @@ func (o *Operator) Happen(kernel.What, uint64) {
 	}
 }
 
-// ask requests a change. codeOf extracts the error code of the response.
+// ask requests a change, counts it in Done under what if it is accepted, and schedules the next turn. codeOf
+// extracts the error code of the response. The operator's requests are well formed, so INVALID_REQUEST is a
+// violation, except for a removal that may target the last voter. Other errors are expected under faults.
 func (o *Operator) ask(what string, req kmsg.Request, codeOf func(kmsg.Response) int16) {
 	o.busy = true
 	o.k.Trace.Event(o.cluster.Name, what, 0, 0, 0)
@@ -217,6 +219,7 @@ func (o *Operator) changeQuorum(voters, observers []kmsg.DescribeQuorumResponseT
 	for _, v := range voters {
 		nodes[v.ReplicaID] = true
 	}
+	// A node whose disk was replaced can be listed both as a voter and as an observer. It is not promoted.
 	observers = slices.DeleteFunc(observers, func(r kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return nodes[r.ReplicaID] })
 	switch {
 	case len(nodes) > o.cfg.Voters:

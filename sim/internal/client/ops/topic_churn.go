@@ -18,11 +18,12 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// TopicChurn creates, writes, reads and deletes a topic over and over under one name. As its
-// only client, it knows that the topic must have no records or producer state of its
-// predecessor.
+// TopicChurn creates, writes, reads and deletes a topic over and over under one name. As the topic's only
+// client, it knows exactly what the topic must hold: in particular, no records or producer state of the
+// deleted topic of that name. Each turn (a time at which the run's schedule lets it act) attempts one
+// churnStep.
 //
-// A timed-out request that names the topic could still reach the successor, so after one the
+// A timed-out request that names the topic could still reach the next topic of that name, so after one the
 // client changes the name.
 type TopicChurn struct {
 	k       *kernel.Kernel
@@ -37,10 +38,10 @@ type TopicChurn struct {
 
 	name    string
 	names   int      // number of names used so far
-	topic   [16]byte // zero if it is not known
+	topic   [16]byte // the current topic's id; zero if it is not known
 	late    bool     // a timed-out request may still arrive
 	state   churnStep
-	tries   int // consecutive failures
+	tries   int // consecutive failures of the current step; an unsent request counts as 5
 	node    int // the next to be asked whether the topic is gone
 	retired bool
 
@@ -90,7 +91,7 @@ func NewTopicChurn(k *kernel.Kernel, c *kafka.Cluster, turns *schedule.Turns, id
 // Retire makes the client create no more topics.
 func (p *TopicChurn) Retire() { p.retired = true }
 
-// Idle reports whether the client has finished.
+// Idle reports whether the client has finished: it is retired, and is not working on a topic.
 func (p *TopicChurn) Idle() bool { return p.retired && p.state <= creating }
 
 func (p *TopicChurn) rename() {
@@ -108,9 +109,10 @@ func (p *TopicChurn) next(s churnStep) {
 	p.scheduleTurn(p.cfg.Think + time.Millisecond)
 }
 
-// retry schedules the same step again, or abandons the topic after too many failures. byName says that
-// the failed request identified the topic by name and changes it, so that it could affect the next topic
-// of that name if it arrives late.
+// retry schedules the same step again, or abandons the topic after too many failures. err is the
+// connection's error, or nil if the step failed in another way. byName says that the failed request
+// identified the topic by name and changes it, so that it could affect the next topic of that name if it
+// arrives late.
 func (p *TopicChurn) retry(err error, byName bool) {
 	switch {
 	case errors.Is(err, kafka.ErrNoAnswer):
@@ -120,11 +122,13 @@ func (p *TopicChurn) retry(err error, byName bool) {
 	case err == nil:
 		p.tries++
 	}
+	// If some node cannot confirm the deletion, continue under a new name.
 	if p.tries > maxFailures && p.state == awaitingDeletion {
 		p.rename()
 		p.next(creating)
 		return
 	}
+	// If the topic cannot be read or written, delete it. The other steps are retried without a limit.
 	if p.tries > maxFailures && p.state > creating && p.state < deleting {
 		p.next(deleting)
 		return
@@ -132,7 +136,7 @@ func (p *TopicChurn) retry(err error, byName bool) {
 	p.scheduleTurn(50 * time.Millisecond)
 }
 
-// Happen implements kernel.Handler.
+// Happen runs one turn, which attempts the current step. It implements kernel.Handler.
 func (p *TopicChurn) Happen(kernel.What, uint64) {
 	if p.Idle() {
 		return
@@ -159,8 +163,8 @@ func (p *TopicChurn) Happen(kernel.What, uint64) {
 // part returns the topic's only partition.
 func (p *TopicChurn) part() history.Partition { return history.Partition{Topic: p.name} }
 
-// handleError retries after an error code. After an indefinite one, the request may still take
-// effect.
+// handleError retries after an error code. After REQUEST_TIMED_OUT or UNKNOWN_SERVER_ERROR the request may
+// still take effect. byName is as in retry.
 func (p *TopicChurn) handleError(code int16, byName bool) {
 	if _, moved := kafka.Classify(code); moved {
 		p.cluster.Moved(p.part())
@@ -201,7 +205,7 @@ func (p *TopicChurn) create() {
 			p.retry(nil, false)
 			return
 		}
-		p.cluster.Moved(p.part())
+		p.cluster.Moved(p.part())     // forget the previous topic's leader and id
 		p.topic = r.Topics[0].TopicID // from version 7
 		if r.Topics[0].ErrorCode != 0 {
 			p.topic = [16]byte{}
@@ -211,7 +215,8 @@ func (p *TopicChurn) create() {
 	})
 }
 
-// fetch reads the topic and compares it with what was written.
+// fetch sends one Fetch that continues after the batches in p.read, and compares the result with what was
+// written. The step repeats until the topic is read to its end.
 func (p *TopicChurn) fetch() {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = -1
@@ -236,6 +241,7 @@ func (p *TopicChurn) fetch() {
 		}
 		got := r.Topics[0].Partitions[0]
 		switch {
+		// In a cluster, a node may not have learned of the topic yet.
 		case got.ErrorCode == kafka.CodeUnknownTopic && p.cluster.Nodes() == 1:
 			p.wrong(fmt.Sprintf("%s is unknown although it was created and not deleted", p.name))
 		case got.ErrorCode != 0:
@@ -261,6 +267,7 @@ func (p *TopicChurn) fetch() {
 	})
 }
 
+// lastBatch returns the last of the valid batches at the start of b.
 func lastBatch(b []byte) (last record.Batch, ok bool) {
 	for len(b) > 0 {
 		batch, rest, err := record.Cut(b)
@@ -272,7 +279,9 @@ func lastBatch(b []byte) (last record.Batch, ok bool) {
 	return last, ok
 }
 
-// matches reports whether what was read is a prefix of what was written.
+// matches reports whether what was read is a prefix of what was written. It compares checksums that do not
+// depend on the compression codec. On a mismatch it reports corruption to the Watcher and schedules a new
+// read from the start.
 func (p *TopicChurn) matches() bool {
 	rest, at := p.read, record.Offset(0)
 	for i := 0; len(rest) > 0; i++ {
@@ -297,6 +306,8 @@ func (p *TopicChurn) write() {
 		p.next(reading)
 		return
 	}
+	// The batch depends only on p.values and p.end, so a retry builds the same one. The low two bits of a
+	// value's number are its index in the batch.
 	b := record.NewBuilder()
 	for i := range 1 + p.values%3 {
 		v := workloads.MakeValue(p.id, p.values<<2|i)
@@ -359,6 +370,7 @@ func (p *TopicChurn) sendMarker() {
 	})
 }
 
+// remove deletes the topic: by id if that is known and the request version has ids, and otherwise by name.
 func (p *TopicChurn) remove() {
 	topic := kmsg.NewDeleteTopicsRequestTopic()
 	if topic.TopicID = p.topic; p.topic == [16]byte{} {
@@ -382,6 +394,7 @@ func (p *TopicChurn) remove() {
 		}
 		p.Passed++
 		p.node = 0
+		// There is no need to wait for other nodes if the name will change or there are none.
 		if p.late || p.cluster.Nodes() == 1 {
 			p.startOver()
 		} else {

@@ -78,7 +78,8 @@ func (l *Lossy) scheduleTurn() {
 	l.turns.Schedule(kernel.Between(l.rng, 0, l.cfg.Think+20*time.Millisecond), l, 0)
 }
 
-// Happen implements kernel.Handler.
+// Happen runs one turn, which writes to a partition, reads it or requests an election for it. It implements
+// kernel.Handler.
 func (l *Lossy) Happen(kernel.What, uint64) {
 	if l.retired {
 		return
@@ -173,6 +174,7 @@ func (l *Lossy) read(i int) {
 		}
 		got := r.Topics[0].Partitions[0]
 		l.answered(i, got.ErrorCode, nil)
+		// Sometimes start over without a reason too, so that old records are checked again.
 		if got.ErrorCode == kafka.CodeOutOfRange || l.rng.IntN(20) == 0 {
 			l.next[i] = 0
 			return

@@ -18,9 +18,12 @@ import (
 // maxInFlight is the limit on max.in.flight.requests.per.connection with idempotence.
 const maxInFlight = 5
 
-// Pipeline is an idempotent producer with several batches in flight. It retries for ever, so
-// every batch must be stored once and in order. The Watcher checks that; its operations are
-// not part of the history.
+// Pipeline is an idempotent producer with several batches in flight. It retries for ever, so every batch
+// must be stored once and in order. The Watcher checks that; its operations are not part of the history that
+// is checked for linearizability.
+//
+// Any failure starts a new round, in which all unacknowledged batches are sent again in order. Responses
+// from earlier rounds are ignored.
 type Pipeline struct {
 	k       *kernel.Kernel
 	cluster *kafka.Cluster
@@ -34,10 +37,10 @@ type Pipeline struct {
 	producer record.Producer
 	issued   bool            // InitProducerId has succeeded
 	next     record.Sequence // of the next batch
-	values   uint64
-	flight   []*sent // not acknowledged yet, oldest first
-	round    uint64  // counts the times that everything was sent again
-	resend   bool    // a resend is scheduled, or InitProducerId is in flight
+	values   uint64          // counts records, to make their values unique
+	flight   []*sent         // not acknowledged yet, oldest first
+	round    uint64          // the number of the current round
+	resend   bool            // a resend is scheduled, or InitProducerId is in flight
 	retired  bool
 	acked    int64
 }
@@ -45,8 +48,8 @@ type Pipeline struct {
 // sent is a batch that is not acknowledged yet.
 type sent struct {
 	batch record.Batch
-	asked bool // in this round
-	to    int  // the leader it was sent to, or -1
+	asked bool // it was sent in the current round
+	to    int  // the leader that was cached then, or -1 if none was
 }
 
 // whatResend is the timer event that ends the backoff before a retry. Its argument is the round.
@@ -65,7 +68,8 @@ func (p *Pipeline) Retire() { p.retired = true }
 // Idle reports whether every batch is acknowledged.
 func (p *Pipeline) Idle() bool { return len(p.flight) == 0 }
 
-// Happen implements kernel.Handler.
+// Happen handles a turn, at which the producer may create a batch, or the whatResend timer of the current
+// round. It implements kernel.Handler.
 func (p *Pipeline) Happen(what kernel.What, round uint64) {
 	switch {
 	case what == schedule.Turn:
@@ -81,8 +85,8 @@ func (p *Pipeline) Happen(what kernel.What, round uint64) {
 	}
 }
 
-// make creates and sends a new batch if fewer than maxInFlight are outstanding. It first obtains a
-// producer id.
+// make creates a new batch if fewer than maxInFlight are outstanding, and sends it unless a retry is
+// pending. While the producer has no id, make requests one instead.
 func (p *Pipeline) make() {
 	if p.retired || len(p.flight) == maxInFlight {
 		return
@@ -136,7 +140,8 @@ func (p *Pipeline) send() {
 		req.Topics = append(req.Topics, topic)
 		round := p.round
 		p.k.Trace.Event(p.cluster.Name, "pipeline sends", uint64(s.batch.ProducerID()), uint64(s.batch.BaseSequence()), round)
-		// A queued request must not overtake the retries of earlier batches.
+		// The request is dropped if it is still queued when a new round starts, so that it cannot overtake
+		// the retries of earlier batches.
 		p.cluster.AskLeader(p.part, func() bool { return round != p.round }, req,
 			func(resp kmsg.Response, err error) { p.answered(s, round, resp, err) })
 	}

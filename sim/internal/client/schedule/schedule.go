@@ -62,7 +62,10 @@ type Turns struct {
 	over     bool          // the load has ended, and n has restarted
 }
 
-// Schedule calls the client for its next turn: after a pause, or when the plan says.
+// Schedule sets the timer for the client's next turn, which calls to.Happen(Turn, arg). During the load, the
+// time is that of the client's next planned turn. If none is left, a decided plan gives the client no more
+// turns until the load ends, and otherwise the turn follows after pause. After the load it always follows
+// after pause.
 func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
 	r := t.schedule
 	at := r.k.Now().Add(pause)
@@ -73,18 +76,21 @@ func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
 		case r.plan.Decided:
 			at = clock.Never
 		}
-		at = min(at, r.end+1)
+		at = min(at, r.end+1) // at the latest, just after the load
 	}
 	r.k.At(at, to, Turn, arg)
 }
 
-// Begin starts a turn and returns its random stream.
+// Begin starts a turn and returns its random stream. During the load it also adds the turn to
+// Schedule.Taken.
 func (t *Turns) Begin() *rand.Rand {
 	t.n, t.at = t.n+1, t.schedule.k.Now().Sub(t.schedule.since)
 	switch load := t.schedule.k.Now() <= t.schedule.end; {
 	case !load && !t.over:
+		// Numbering restarts after the load, so that later streams do not depend on how many turns it had.
 		t.over, t.n = true, 1
 	case load && len(t.left) > 0:
+		// A planned turn keeps its recorded number, and with it its random stream.
 		t.n, t.at = t.left[0].N, t.left[0].At
 		t.left = t.left[1:]
 	}
@@ -120,9 +126,9 @@ func (t *Turns) Between(n uint64) *rand.Rand { return t.schedule.k.Stream(t.clie
 
 // The purposes of a client's random streams.
 const (
-	loaded uint64 = iota
-	unloaded
-	between
+	loaded   uint64 = iota // turns during the load
+	unloaded               // turns after the load
+	between                // actions outside turns
 )
 
 // Record notes what the client does in its turn. It must be called before any other client's

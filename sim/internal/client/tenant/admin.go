@@ -26,17 +26,17 @@ type Admin struct {
 	// SharedResources allows ACLs on resources that other clients need too.
 	SharedResources bool
 
-	changed []aclState
+	changed []aclState // every ACL that it has tried to create or delete
 }
 
 // aclState is an ACL that the administrator has created or deleted.
 type aclState struct {
 	metadata.ACL
-	exists  bool
-	inDoubt int // requests that are in flight, or failed and may still take effect
+	exists  bool // according to the latest request
+	inDoubt int  // requests that are in flight, or failed and may still take effect
 }
 
-// Happen implements kernel.Handler.
+// Happen sends one random change to a random node. It implements kernel.Handler.
 func (a *Admin) Happen(kernel.What, uint64) {
 	if a.retired {
 		return
@@ -79,6 +79,7 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()
 		acl.Principal, acl.Host, acl.Operation, acl.Permission = "User:*", "*", kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
 	}
 	existing := slices.DeleteFunc(slices.Clone(a.changed), func(s aclState) bool { return !s.exists })
+	// The more ACLs exist, the likelier a deletion is. With 12 it is certain.
 	if i := rng.IntN(12); i < len(existing) {
 		acl, create = existing[i].ACL, false
 	}
@@ -95,7 +96,9 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()
 			Principal: acl.Principal, Host: acl.Host, Operation: acl.Operation, PermissionType: acl.Permission,
 		}
 		creations := []kmsg.CreateACLsRequestCreation{creation}
-		if !a.SharedResources { // the other clients keep their access to a resource that now has an ACL
+		// A resource without ACLs is open to all. Allow the other clients, which are anonymous, to keep
+		// using this one.
+		if !a.SharedResources {
 			creation.Principal, creation.Host = "User:ANONYMOUS", "*"
 			creation.Operation, creation.PermissionType = kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow
 			creations = append(creations, creation)
@@ -108,6 +111,10 @@ func (a *Admin) changeACL(rng *rand.Rand) (req kmsg.Request, acknowledged func()
 	}}}, acknowledged
 }
 
+// drawACL returns a random ACL for one tenant on the tenants' topics or groups. Repeated arguments of pick
+// are weights. The host "client" matches every simulated client, and "elsewhere" none. The six operations
+// from Read on are Read, Write, Create, Delete, Alter and Describe. With SharedResources the ACL may also be
+// for all users, for all names or for the cluster.
 func (a *Admin) drawACL(rng *rand.Rand) metadata.ACL {
 	const literal, prefixed, all = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed, kmsg.ACLOperationAll
 	acl := metadata.ACL{

@@ -23,7 +23,8 @@ import (
 // Names are those of the tenants' topics and groups. One is a prefix of the other.
 var Names = []string{"tenant-a", "tenant-ab"}
 
-// The connection numbers of tenant 0, for the client listeners and for the peer listeners.
+// The client numbers (see kafka.NewCluster) of tenant 0, for its connections to the client listeners and to
+// the peer listeners. Tenant i adds i.
 const (
 	FirstConnection           = 9500
 	FirstControllerConnection = 9550
@@ -66,7 +67,8 @@ func (c *Client) Retire() { c.retired = true }
 // Idle reports whether no request is in flight.
 func (c *Client) Idle() bool { return !c.busy }
 
-// ask sends a request, and schedules the next turn after it. done gets nil without a response.
+// ask sends a request to a node and passes the response to done, or nil if there is none. It then schedules
+// the next turn of self, the embedding client, after pause.
 func (c *Client) ask(self kernel.Handler, conns *kafka.Cluster, node int, req kmsg.Request, pause time.Duration, done func(kmsg.Response)) {
 	c.Turns.Describe(fmt.Sprintf("%s at n%d", kmsg.NameForKey(req.Key()), node+1))
 	c.busy = true
@@ -90,16 +92,17 @@ type Tenant struct {
 	session fetchSession
 }
 
-// fetchSession reads one partition.
+// fetchSession is an incremental fetch session (KIP-227) for partition 0 of one topic. An id of 0 means that
+// there is no session yet.
 type fetchSession struct {
 	topic     string
 	node      int
 	id, epoch int32
 	offset    int64
-	moved     bool // the broker has not been told the offset
+	moved     bool // offset has changed, so the next request must name the partition
 }
 
-// Start begins the turns of the i-th tenant. Every other one fetches by topic id.
+// Start begins the turns of the i-th tenant.
 func (t *Tenant) Start(i int) {
 	t.user = User(i)
 	t.Conns.Unchecked()
@@ -107,9 +110,11 @@ func (t *Tenant) Start(i int) {
 	t.Controller.Unchecked()
 	t.Controller.FailFast()
 	t.Controller.Authenticate(simnet.ControllerPort, t.drawLogin)
+	// Fetch sessions need version 7. Odd tenants replace the range with the versions that use topic ids.
 	if t.Conns.Require(kmsg.Fetch, 7, 12); i%2 == 1 {
 		t.Conns.Require(kmsg.Fetch, 13, 17)
 	}
+	// The tenant may not be allowed to look the topic ids up, so they are put in its cache.
 	for _, name := range Names {
 		topic, _ := t.Image().Topic(name)
 		t.Conns.LearnIDs(&kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{Topic: &name, TopicID: topic.ID}}})
@@ -137,7 +142,9 @@ func (t *Tenant) Happen(kernel.What, uint64) {
 		req, node = t.session.request(), t.session.node
 	case dice < 12:
 		req, node = commit(name, rng), t.leader(metadata.ConsumerOffsets, name, node)
-		if _, ok := t.Image().Topic(metadata.ConsumerOffsets); !ok && t.Conns.Nodes() > 1 { // a single node would create 50 partitions
+		// If __consumer_offsets does not exist yet, FindCoordinator makes the cluster create it. That is
+		// avoided on a single node, where it would get 50 partitions.
+		if _, ok := t.Image().Topic(metadata.ConsumerOffsets); !ok && t.Conns.Nodes() > 1 {
 			req = &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorKeys: []string{name}}
 		}
 	case dice < 14:
@@ -159,7 +166,8 @@ func (t *Tenant) Happen(kernel.What, uint64) {
 	})
 }
 
-// leader returns the node that leads a key's partition, or fallback.
+// leader returns the index of the node that leads a partition of the named topic, or fallback if there is
+// none. key selects the partition as a group id does in __consumer_offsets; "" selects partition 0.
 func (t *Tenant) leader(name, key string, fallback int) int {
 	if topic, ok := t.Image().Topic(name); ok {
 		if p, _ := t.Image().Partition(topic.ID, metadata.GroupPartition(key, topic.Partitions)); p.Leader != metadata.NoNode {
@@ -169,6 +177,7 @@ func (t *Tenant) leader(name, key string, fallback int) int {
 	return fallback
 }
 
+// produce returns a request that appends one labelled record to each of the tenants' topics.
 func (t *Tenant) produce(rng *rand.Rand) kmsg.Request {
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 500}
 	for _, name := range Names {
@@ -179,6 +188,7 @@ func (t *Tenant) produce(rng *rand.Rand) kmsg.Request {
 	return req
 }
 
+// commit returns a request that commits offset 0 of each of the tenants' topics, with a label as metadata.
 func commit(group string, rng *rand.Rand) kmsg.Request {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = group
@@ -214,7 +224,8 @@ func (s *fetchSession) request() kmsg.Request {
 	return req
 }
 
-// advance skips to the end of the partition, where the next fetch waits.
+// advance applies a Fetch response, or ends the session if r is nil. It moves the offset to the high
+// watermark, so that the next fetch waits for new records.
 func (s *fetchSession) advance(r kmsg.Response) {
 	resp, ok := r.(*kmsg.FetchResponse)
 	if !ok {

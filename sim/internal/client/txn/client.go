@@ -48,8 +48,8 @@ type Workload struct {
 // Partitions lists the inputs and the outputs.
 func (w *Workload) Partitions() []history.Partition { return slices.Concat(w.Inputs, w.Outputs) }
 
-// Client runs one operation, such as a transaction, per turn. The turn ends when no
-// request or timer of the operation is outstanding.
+// Client runs one operation, such as a transaction, per turn. A turn starts when the run's schedule calls
+// Happen, and ends when no request or timer of the operation is outstanding.
 type Client struct {
 	*Workload
 	conns    *kafka.Cluster
@@ -59,7 +59,7 @@ type Client struct {
 	maxPause time.Duration
 
 	outstanding int  // requests and timers of the turn
-	late        int  // late requests, which outlive their turn
+	late        int  // delayed copies of requests (see LatePercent), which may outlive their turn
 	inDoubt     bool // a request without a response may still arrive
 	retired     bool
 }
@@ -79,7 +79,8 @@ func (c *Client) Retired() bool { return c.retired }
 // Idle reports whether nothing is in flight.
 func (c *Client) Idle() bool { return c.outstanding+c.late == 0 }
 
-// Happen implements kernel.Handler.
+// Happen starts a turn. The call of act counts as outstanding itself, so that resume ends the turn even if
+// act sends nothing. It implements kernel.Handler.
 func (c *Client) Happen(kernel.What, uint64) {
 	if !c.retired {
 		c.rng, c.outstanding = c.turns.Begin(), 1
@@ -87,7 +88,8 @@ func (c *Client) Happen(kernel.What, uint64) {
 	}
 }
 
-// resume continues the operation after an outstanding request or timer.
+// resume is called when an outstanding request or timer has completed. It continues the operation with next,
+// unless the client has retired, and schedules the next turn if nothing is outstanding any more.
 func (c *Client) resume(next func()) {
 	if !c.retired {
 		next()
@@ -97,6 +99,7 @@ func (c *Client) resume(next func()) {
 	}
 }
 
+// timer adapts a function to kernel.Handler.
 type timer func()
 
 // Happen implements kernel.Handler.
@@ -113,9 +116,10 @@ func pick[T any](rng *rand.Rand, list []T) T { return list[rng.IntN(len(list))] 
 // A request sends a new copy of one message whenever it is called.
 type request func(*kafka.Cluster, kafka.Answer)
 
-// noResponse takes the place of an error code.
+// noResponse is the error code of a request that got no response. Kafka's own codes start at -1.
 const noResponse = -2
 
+// errorCode returns the first error code in a response, 0 if it has none, or noResponse if resp is nil.
 func errorCode(resp kmsg.Response) int16 {
 	if resp == nil {
 		return noResponse
@@ -130,7 +134,8 @@ func retriable(code int16) bool {
 // maxAttempts is low, so that clients also give up requests that may yet succeed.
 const maxAttempts = 6
 
-// call sends a request until it has a final result or the attempts are used up.
+// call sends a request up to attempts times, with a growing backoff, until its result is not retriable. done
+// gets the last response, which may be nil, and its error code.
 func (c *Client) call(send request, attempts int, done func(resp kmsg.Response, code int16)) {
 	c.outstanding++
 	send(c.conns, func(resp kmsg.Response, err error) {
@@ -147,8 +152,8 @@ func (c *Client) call(send request, attempts int, done func(resp kmsg.Response, 
 
 func ignore(kmsg.Response, int16) {}
 
-// message is a pointer to a request struct. Routes take the struct by value, because a
-// connection sets the version of the copy that it sends.
+// message is a pointer to a request struct. toLeader and toCoordinator take the struct by value and send a
+// new copy for each attempt, because a connection sets the version of the request that it sends.
 type message[T any] interface {
 	*T
 	kmsg.Request

@@ -33,6 +33,7 @@ func (w *Workload) StartConsumer(maxPause time.Duration) *Client {
 			c.listOffset(p, kafka.Latest, func(record.Offset) {})
 			return
 		}
+		// Start up to 255 offsets before the last stable offset, usually close to it.
 		from := max(0, w.Ledger.LastStable(p)-record.Offset(c.rng.IntN(1<<c.rng.IntN(9))))
 		c.fetch(p, node, from, 64<<c.rng.IntN(8), func([]record.Offset, record.Offset) {})
 	}
@@ -55,6 +56,7 @@ func (w *Workload) Scan() *Client {
 			}
 		})
 	}
+	// Each turn reads the first remaining partition. After a failure, the next turn starts it again.
 	c.act = func() {
 		c.listOffset(left[0], kafka.Latest, func(end record.Offset) {
 			c.listOffset(left[0], kafka.Earliest, func(start record.Offset) { read(start, end) })
@@ -80,8 +82,8 @@ func (c *Client) listOffset(p history.Partition, target record.Timestamp, next f
 	})
 }
 
-// fetch reads once with read_committed. If that succeeds, done gets the offsets of the
-// delivered batches and the next position.
+// fetch reads once with read_committed from the node with the given index, or from the leader. If that
+// succeeds, done gets the offsets of the records that an application would see, and the next position.
 func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxBytes int32, done func(delivered []record.Offset, next record.Offset)) {
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Index, int64(from), maxBytes
@@ -103,13 +105,16 @@ func (c *Client) fetch(p history.Partition, node int, from record.Offset, maxByt
 			c.Count("read from a follower")
 		}
 		delivered, next := c.deliver(p, from, got)
+		// Only the upper bound is checked (-1 is no lower bound), since a follower may lag.
 		c.Ledger.ReadLastStable(p, record.Offset(got.LastStableOffset), -1)
 		done(delivered, next)
 	})
 }
 
-// deliver discards aborted batches as consumers do (KIP-98): a listed transaction covers
-// its producer's transactional batches from its first offset to the next abort marker.
+// deliver returns the offsets of the records in a response that an application would see, and the next
+// position. It reports each data batch to the ledger. It discards aborted batches as consumers do (KIP-98):
+// a listed transaction covers its producer's transactional batches from its first offset to the next abort
+// marker.
 func (c *Client) deliver(p history.Partition, from record.Offset, got *kmsg.FetchResponseTopicPartition) (delivered []record.Offset, next record.Offset) {
 	upcoming, aborting := got.AbortedTransactions, map[record.ProducerID]bool{}
 	if !slices.IsSortedFunc(upcoming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
@@ -119,6 +124,7 @@ func (c *Client) deliver(p history.Partition, from record.Offset, got *kmsg.Fetc
 	}
 	next = from
 	for _, b := range c.Consume(p, from, got.RecordBatches) {
+		// Advance the position past the batch, and activate the aborted transactions that start before it.
 		for next = b.NextOffset(); len(upcoming) > 0 && upcoming[0].FirstOffset < int64(next); upcoming = upcoming[1:] {
 			aborting[record.ProducerID(upcoming[0].ProducerID)] = true
 		}

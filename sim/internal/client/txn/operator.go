@@ -26,6 +26,8 @@ func (w *Workload) StartOperator(maxPause time.Duration) *Client {
 	}
 	c.act = func() {
 		name := w.Scratch.Name
+		// Turns that do not reassign alternate between creating and deleting, whether or not the previous
+		// request succeeded.
 		if w.Reassign && c.rng.IntN(3) > 0 {
 			ask(w.DrawReassignment(pick(c.rng, partitions), c.conns.Nodes(), c.rng))
 		} else if exists = !exists; exists {

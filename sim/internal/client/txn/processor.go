@@ -34,6 +34,7 @@ func (p processor) poll() {
 	}
 	source := p.Inputs[pick(p.rng, assignment.Partitions)]
 	p.turns.Describe("process " + source.String())
+	// prepare obtains a usable producer epoch first. false means that it never skips a necessary epoch bump.
 	p.prepare(false, func() {
 		p.fetchStableOffset(source, func(from record.Offset) {
 			p.fetch(source, leader, from, 400, func(inputs []record.Offset, next record.Offset) {
@@ -45,8 +46,9 @@ func (p processor) poll() {
 	})
 }
 
-// process runs one transaction, which writes an output record for each input and commits the offset
-// next.
+// process runs one transaction in three steps: it adds the output partition and the group to the
+// transaction, writes an output record for each input, and commits next as the group's offset. inputs are
+// the offsets of the consumed records. It may be empty if they were all aborted.
 func (p processor) process(assignment member.Assignment, source history.Partition, inputs []record.Offset, next record.Offset) {
 	t, sink := p.begin(), pick(p.rng, p.Outputs)
 	t.run(func() {
@@ -55,7 +57,7 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 	}, func() {
 		if len(inputs) > 0 {
 			w := t.produce(sink, len(inputs))
-			w.Source, w.Inputs = source, inputs
+			w.Source, w.Inputs = source, inputs // for the ledger's exactly-once check
 		}
 	}, func() {
 		t.commitOffset(assignment, source, next, func(_ kmsg.Response, code int16) {
@@ -69,7 +71,9 @@ func (p processor) process(assignment member.Assignment, source history.Partitio
 	})
 }
 
-// fetchStableOffset calls next with the group's position, if it gets one.
+// fetchStableOffset fetches the group's committed offset with RequireStable (KIP-447), and has the ledger
+// check that it is not older than the commits acknowledged before the request. On success it calls next with
+// that offset, or with 0 if there is none.
 func (c *Client) fetchStableOffset(p history.Partition, next func(record.Offset)) {
 	req, known := kafka.FetchOffset(Group, p), c.Ledger.Consumed(p)
 	req.RequireStable = true

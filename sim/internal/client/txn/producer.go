@@ -31,14 +31,16 @@ type producer struct {
 	// wellBehaved turns off stalls, crashes, voluntary aborts and late requests.
 	wellBehaved bool
 
-	grant     *transactions.Grant // the current producer id and epoch; nil in a new process
-	mustBump  bool                // the epoch is unusable after an error (KIP-360)
-	sequences map[history.Partition]record.Sequence
+	grant     *transactions.Grant                   // the current producer id and epoch; nil in a new process
+	mustBump  bool                                  // the epoch is unusable after an error (KIP-360)
+	sequences map[history.Partition]record.Sequence // the next sequence in the current epoch
 	commits   int
 }
 
 func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *producer {
 	p := &producer{Client: w.newClient(cfg.Name, maxPause), ProducerConfig: cfg, lateConns: w.Connect(), timeout: w.TransactionTimeout}
+	// The request versions select the transaction protocol. InitProducerId 3 is the first that can bump an
+	// epoch (KIP-360), and TxnOffsetCommit 3 the first with a group generation (KIP-447).
 	for _, conns := range []*kafka.Cluster{p.conns, p.lateConns} {
 		conns.Require(kmsg.InitProducerID, 3, 5)
 		if cfg.Version2 {
@@ -60,6 +62,7 @@ func (p *producer) coordinator() kafka.CoordinatorKey {
 	return kafka.CoordinatorKey{Type: kafka.TransactionCoordinator, Name: p.TransactionalID}
 }
 
+// misbehaves returns true with the given probability, and never for a well-behaved producer.
 func (p *producer) misbehaves(percent int) bool {
 	return !p.wellBehaved && kernel.Percent(p.rng, percent)
 }
@@ -103,6 +106,7 @@ func (p *producer) sendLate(r request) {
 // epoch.
 func (p *producer) prepare(careless bool, next func()) {
 	ambiguous := p.inDoubt && !p.Version2
+	// The current epoch is usable if no error has invalidated it, and any unanswered request is ignored.
 	if p.grant != nil && !p.mustBump && (careless || !ambiguous) {
 		p.grant.Ambiguous = p.grant.Ambiguous || ambiguous
 		next()
@@ -110,6 +114,7 @@ func (p *producer) prepare(careless bool, next func()) {
 	}
 	req, known := kmsg.NewInitProducerIDRequest(), p.Ledger.Grants()
 	req.TransactionalID, req.TransactionTimeoutMillis = new(p.TransactionalID), int32(p.timeout.Milliseconds())
+	// mustBump stays set until the request succeeds. With the current id and epoch it asks for a bump.
 	if p.mustBump = true; p.grant != nil {
 		req.ProducerID, req.ProducerEpoch = int64(p.grant.ID), int16(p.grant.Epoch)
 	}
@@ -125,8 +130,9 @@ func (p *producer) prepare(careless bool, next func()) {
 	})
 }
 
-// granted adopts a new producer id and epoch. fences is the number of grants that the ledger knew when
-// the request was sent; those of this transactional id are now fenced.
+// granted adopts a new producer id and epoch, and records them in the ledger as a grant. fences is the
+// number of grants that the ledger had when the request was sent. Those of them that belong to this
+// transactional id are now fenced.
 func (p *producer) granted(id int64, epoch int16, fences int) {
 	grant, newID := p.Ledger.Granted(p.TransactionalID, transactions.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}, fences)
 	if newID {
@@ -135,7 +141,8 @@ func (p *producer) granted(id int64, epoch int16, fences int) {
 	p.grant, p.mustBump, p.inDoubt, p.sequences = grant, false, false, map[history.Partition]record.Sequence{}
 }
 
-// crash ends the process. The next one may start after the transactional id has expired.
+// crash simulates the end of the process: the producer forgets its id and epoch, and pauses for up to 2 s.
+// The transactional id may expire during that time.
 func (p *producer) crash() {
 	p.grant = nil
 	p.sleep(60*time.Millisecond<<p.rng.IntN(6), func() {})

@@ -21,7 +21,7 @@ const slowdown = 10 * time.Millisecond
 type transaction struct {
 	*producer
 	model   *transactions.Transaction // the ledger's record of this transaction
-	steps   []func()                  // each sends requests in parallel
+	steps   []func()                  // the current step and those after it
 	waiting int                       // requests of the current step
 	failed  bool
 }
@@ -30,8 +30,12 @@ func (p *producer) begin() *transaction {
 	return &transaction{producer: p, model: p.Ledger.Begin(p.grant)}
 }
 
-// run performs the steps and ends the transaction. It aborts after a failure. Between steps
-// the process may crash, or stall and continue as a zombie.
+// run performs the steps in order and then ends the transaction. A step sends any number of requests in
+// parallel with do, and the next one starts when all have completed. After a failure the remaining steps are
+// skipped and the transaction aborts.
+//
+// Before each step, and before the end, a misbehaving producer may crash (1%), or stall and continue as a
+// zombie (2%). It also aborts 25% of the transactions that it could commit.
 func (t *transaction) run(steps ...func()) {
 	switch t.steps = steps; {
 	case t.misbehaves(1):
@@ -47,7 +51,8 @@ func (t *transaction) run(steps ...func()) {
 	}
 }
 
-// do sends a request of the current step.
+// do sends a request of the current step. An error fails the transaction. The last request of the step to
+// complete starts the next step.
 func (t *transaction) do(r request, done func(kmsg.Response, int16)) {
 	t.waiting++
 	t.send(r, func(resp kmsg.Response, code int16) {
@@ -82,7 +87,7 @@ func (t *transaction) addOffsets() {
 	}
 }
 
-// produce sends a batch of keyed records and tombstones.
+// produce sends a batch of keyed records and tombstones, and returns the ledger's record of the write.
 func (t *transaction) produce(p history.Partition, records int) *transactions.Write {
 	b, sequence := record.NewBuilder(), t.sequences[p]
 	for range records {
@@ -98,16 +103,21 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 		TransactionID: new(t.TransactionalID), Acks: -1, TimeoutMillis: int32(t.Timeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Index, Records: batch}}}},
 	}), func(resp kmsg.Response, code int16) {
+		// After any error the next sequence is uncertain, so the producer needs a new epoch.
 		switch t.mustBump = t.mustBump || code != 0; {
 		case code == 0:
 			t.Watcher.Acked(p, record.Offset(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset), batch)
-		case code == kafka.CodeOutOfOrder && p.Topic == t.Inputs[0].Topic: // elsewhere retention may erase a producer
+		case code == kafka.CodeOutOfOrder && p.Topic == t.Inputs[0].Topic:
+			// The sequences are correct, so the broker has lost the producer's state. That is reported only
+			// for the input topic, since retention may legitimately remove the state elsewhere.
 			t.Watcher.Refused(p, kafka.CodeName(code))
 		}
 	})
 	return t.Ledger.Producing(t.model, p, sequence)
 }
 
+// commitOffset sends TxnOffsetCommit with the member id and generation of as. The ledger supplies a unique
+// metadata string, by which it recognizes the commit later.
 func (t *transaction) commitOffset(as member.Assignment, p history.Partition, offset record.Offset, done func(kmsg.Response, int16)) {
 	part := kmsg.TxnOffsetCommitRequestTopicPartition{Partition: p.Index, Offset: int64(offset), LeaderEpoch: -1, Metadata: new(t.Ledger.CommittingOffset(t.model, p, offset))}
 	t.do(toCoordinator(kafka.CoordinatorKey{Name: Group}, kmsg.TxnOffsetCommitRequest{
@@ -138,7 +148,7 @@ func (t *transaction) end(commit bool) {
 			t.Count("aborted")
 		}
 		if r := resp.(*kmsg.EndTxnResponse); t.Version2 {
-			t.granted(r.ProducerID, r.ProducerEpoch, 0)
+			t.granted(r.ProducerID, r.ProducerEpoch, 0) // 0: the ledger marks no earlier epoch as fenced
 		}
 	})
 }

@@ -31,6 +31,8 @@ func (w *Workload) CommitOnce(cfg ProducerConfig) *Client {
 // write runs one transaction that produces to two or three random partitions.
 func (p *producer) write() {
 	p.turns.Describe("write a transaction")
+	// prepare obtains a usable producer epoch. In 30% of the turns it is told to skip the epoch bump that
+	// the classic protocol needs after an unanswered request.
 	p.prepare(p.misbehaves(30), func() {
 		t, partitions := p.begin(), p.Partitions()
 		p.rng.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
@@ -42,6 +44,8 @@ func (p *producer) write() {
 				}
 			}
 		}
+		// The steps: add the partitions, produce to all of them, and half of the time produce to the first
+		// again. run ignores its arguments, which let it serve as the callback below.
 		run := func(kmsg.Response, int16) {
 			t.run(func() { t.addPartitions(partitions...) }, produce(partitions), produce(partitions[:p.rng.IntN(2)]))
 		}
