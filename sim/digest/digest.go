@@ -10,7 +10,8 @@ import (
 // Digest is the hash of the values added so far. The zero Digest is ready to use.
 type Digest uint64
 
-// Word adds one number: multiply, then fold the high half in.
+// Word adds one number. It multiplies to 128 bits and folds the high half into the low one. The constants
+// only serve to mix the bits.
 func (d *Digest) Word(w uint64) {
 	hi, lo := bits.Mul64(uint64(*d)^w^0x9e3779b97f4a7c15, 0xd6e8feb86659fd93)
 	*d = Digest(bits.RotateLeft64(hi^lo, 29) + 0xa0761d6478bd642f)
@@ -30,7 +31,7 @@ func (d *Digest) Bytes(p []byte) {
 	}
 }
 
-// String adds s and its length.
+// String adds s and its length. The result equals that of Bytes([]byte(s)).
 func (d *Digest) String(s string) {
 	d.Word(uint64(len(s)))
 	for len(s) >= 8 {

@@ -2,6 +2,9 @@
 // disk jobs, faults and client operations. Film is the timeline, Camera is the recorder
 // that appends to it during the run, and Reel streams it in increments. Package report
 // renders it.
+//
+// Entries refer to messages and jobs by a Cause: n+1 stands for Messages[n], -(n+1) for Jobs[n], and 0
+// for neither. Nodes are identified by their host index, which is the node id minus 1.
 package film
 
 import (
@@ -155,9 +158,10 @@ type Operation struct {
 	Text      string        `json:"text"`
 	// Messages holds the indexes of its requests and responses in Film.Messages.
 	Messages []int `json:"messages,omitempty"`
-	// Order numbers, from 1, the window in which the linearizability checker ordered the
-	// operation. Place is its position in that linearization, from 1, and Point a possible
-	// linearization point. Place is -1 if the operation is part of a violation.
+	// The linearizability checker splits the history into windows, which it checks separately. Order is
+	// the number, from 1, of the operation's window, or 0 if it is in none. Place is its position, from
+	// 1, in the linearization of that window, and Point a possible linearization point. Place is -1 if
+	// the operation is part of a violation.
 	Order int           `json:"order,omitempty"`
 	Place int           `json:"place,omitempty"`
 	Point clock.Instant `json:"point,omitempty"`

@@ -15,8 +15,9 @@ type pendingJob struct {
 	key string
 }
 
-// jobKey matches a result with its job. Jobs with equal keys complete in the order of their
-// submission.
+// jobKey returns the key that matches a result with its job. Reads and lookups have a unique id, their
+// ticket. Other jobs are identified by their description, and those with equal descriptions complete in
+// the order of their submission.
 func jobKey(j job.Job) string {
 	switch j := j.(type) {
 	case job.Read:
@@ -29,7 +30,8 @@ func jobKey(j job.Job) string {
 	return j.String()
 }
 
-// Submit records that node i has submitted a disk job.
+// Submit records that node i has submitted a disk job. By default its kind is the first word of its
+// String, and its text is the rest. Most jobs on one log get a text that names the partition instead.
 func (c *Camera) Submit(i int, j job.Job) {
 	if c == nil {
 		return
@@ -87,7 +89,8 @@ func (c *Camera) setLog(f *Job, log storage.LogID, text string) {
 	f.Partitions, f.Text = []int{c.Partition(name)}, strings.TrimSpace(name+" "+text)
 }
 
-// jobCause records a job's result and returns the job as a Cause.
+// jobCause records a job's result in the timeline. It returns the job as the Cause of what the node does
+// next, or 0 if no pending job matches the result.
 func (c *Camera) jobCause(n *nodeState, r *job.Result) Cause {
 	key := jobKey(r.Job)
 	i := slices.IndexFunc(n.jobs, func(o pendingJob) bool { return o.key == key })
@@ -96,6 +99,8 @@ func (c *Camera) jobCause(n *nodeState, r *job.Result) Cause {
 	}
 	at := n.jobs[i].job
 	f := &c.film.Jobs[at]
+	// An early result says that an append is readable but not synced. The job stays pending until its
+	// final result.
 	if r.Early {
 		f.Shown = c.k.Now()
 		return -Cause(at + 1)

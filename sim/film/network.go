@@ -41,21 +41,26 @@ func (c *Camera) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port) {
 	c.conns[id] = &conn{hosts: [2]int{c.cfg.Host(from), c.cfg.Host(to)}}
 }
 
-// Sent implements simnet.Watcher. It records a message; p must be exactly one frame.
+// Sent implements simnet.Watcher. It records a message; p must be exactly one frame. The side that dialed
+// sends the requests, and the other side the responses. A response takes its kind and its cause from the
+// request with the same correlation id.
 func (c *Camera) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 	n, at := c.conns[id], len(c.film.Messages)
 	m := Message{From: n.hosts[from], To: n.hosts[1-from], At: c.k.Now(), Bytes: len(p)}
 	frame := p[wire.PrefixSize:]
 	if from == simnet.Dialer {
+		// The request itself is the cause of its response, unless Reply names a later event.
 		e := exchange{message: at, replyCause: Cause(at + 1)}
 		e.req, m.Kind, e.correlation = readRequest(frame)
 		m.Partitions, m.Text = c.summarize(e.req)
+		// Only a request that a node sends while it handles an event has a known cause.
 		if m.From == c.steppingNode {
 			m.Cause = c.cause
 		}
 		n.requests = append(n.requests, e)
 	} else if i := slices.IndexFunc(n.requests, func(e exchange) bool { return e.correlation == correlationID(frame) }); i >= 0 {
 		e := n.requests[i]
+		// Responses are sent in order, so the earlier requests (such as acks=0) will get none.
 		n.requests = n.requests[i+1:]
 		request := &c.film.Messages[e.message]
 		m.Kind, m.Answers, m.Cause = request.Kind, e.message+1, e.replyCause
@@ -68,6 +73,7 @@ func (c *Camera) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 				m.Partitions = append(m.Partitions, p)
 			}
 		}
+		// The receiver is a node and not a client. Keep the response until Hear asks for it.
 		if m.To < c.film.Nodes {
 			e.message = at
 			n.responses = append(n.responses, e)
@@ -77,7 +83,8 @@ func (c *Camera) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 	n.inTransit[from] = append(n.inTransit[from], transit{at, len(p)})
 }
 
-// Arrived implements simnet.Watcher. It marks the messages whose last byte has arrived.
+// Arrived implements simnet.Watcher. It subtracts the bytes from the messages in transit, oldest first,
+// and marks those whose last byte has arrived.
 func (c *Camera) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 	queue := &c.conns[id].inTransit[from]
 	for bytes > 0 {
@@ -107,7 +114,8 @@ func (c *Camera) Lost(id simnet.ConnID, from simnet.Side) {
 	*queue = nil
 }
 
-// requestCause returns the message that carried a request, and marks it delivered.
+// requestCause returns the message that carried a request, and marks it delivered. It returns 0 if there
+// is no such message: the simulator also passes some requests to a node directly.
 func (c *Camera) requestCause(r broker.Request) Cause {
 	if e, ok := r.Body.(*wire.QuorumMessages); ok && len(e.Messages) == 0 {
 		return 0 // the host introduces a bootstrap server, without a connection
@@ -123,6 +131,7 @@ func (c *Camera) requestCause(r broker.Request) Cause {
 	e := &n.requests[i]
 	e.delivered, e.seq = true, r.Caller.Seq
 	message := Cause(e.message + 1)
+	// Some requests between nodes have no response, so there is nothing left to match.
 	if wire.OneWay(e.req) {
 		n.requests = slices.Delete(n.requests, i, i+1)
 	}
@@ -142,7 +151,8 @@ func (c *Camera) Reply(to broker.Caller) {
 	}
 }
 
-// Hear identifies the response that the next broker.PeerReply event delivers.
+// Hear must be called just before a node handles a broker.PeerReply event. It finds the response with the
+// given connection and correlation id, which the next Step uses as the event's Cause.
 func (c *Camera) Hear(id simnet.ConnID, correlation int32) {
 	if c == nil {
 		return

@@ -24,6 +24,7 @@ func (c *Camera) Watch(load workloads.Workload, first int, host func(client int)
 	return &recordedWorkload{load, c, first, host, map[history.Client]int{}}
 }
 
+// recordedWorkload forwards to a workload, and records each operation when it begins and ends.
 type recordedWorkload struct {
 	workloads.Workload
 	c       *Camera
@@ -53,7 +54,8 @@ func (w *recordedWorkload) Done(client history.Client, op workloads.Op, call, re
 	w.c.linkMessages(o)
 }
 
-// record updates the client's current operation with what is known of it so far.
+// record updates the client's current operation with what is known of it so far. It converts the
+// operation in a scratch history, so that it has the same form and key as in the run's real history.
 func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	var h history.History
 	workloads.Record(&h, client, op, call, ret, r)
@@ -76,6 +78,7 @@ var apisByKind = map[string][]string{
 func (c *Camera) linkMessages(o *Operation) {
 	for i := len(c.film.Messages) - 1; i >= 0 && c.film.Messages[i].At >= o.At; i-- {
 		m := &c.film.Messages[i]
+		// The host sent the message, or received it as a response.
 		sameHost := m.From == o.Host || m.To == o.Host && m.Answers > 0
 		if sameHost && slices.Contains(apisByKind[o.Kind], m.Kind) && (o.Partition < 0 || slices.Contains(m.Partitions, o.Partition)) {
 			o.Messages = append(o.Messages, i)
@@ -153,7 +156,9 @@ func keyOf(o *history.Operation) operationKey {
 	return operationKey{o.Call, o.Kind, o.Partition.Topic, o.Group}
 }
 
-// Judged records the linearizations that the checker found for a history.
+// Judged records the linearizations that the checker found for a history. The checker splits the history
+// into windows (v.Judged) and orders the operations of each separately. Judged must be called before End,
+// which needs operationByID to locate a finding.
 func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 	if c == nil {
 		return
@@ -166,6 +171,8 @@ func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 		for _, id := range w.IDs {
 			c.film.Operations[c.operationByID[id]].Order = i + 1
 		}
+		// Choose the earliest possible linearization points: each is at or after the operation's call,
+		// and at or after the previous point.
 		at := clock.Instant(0)
 		for position, id := range w.Order() {
 			o := &c.film.Operations[c.operationByID[id]]
@@ -175,8 +182,9 @@ func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 	}
 }
 
-// applyFinding points the verdict at the operations of a finding. The time of the failure
-// is when the last of them returned.
+// applyFinding points the verdict at the operations of a finding, which is an anomaly that the
+// linearizability checker reported. It marks them as part of a violation (Place is -1). The time of the
+// failure is when the last of them returned.
 func (c *Camera) applyFinding(v *Verdict, f anomaly.Finding) {
 	v.Partition, v.Cause, v.At = c.Partition(f.Partition.String()), 0, 0
 	if f.Group != "" {

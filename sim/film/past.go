@@ -23,12 +23,12 @@ func (r *Replica) When() clock.Instant { return r.At }
 // When returns the time at which the operation was called.
 func (o *Operation) When() clock.Instant { return o.At }
 
-// Past returns the causal history of the verdict: its latest entries up to the limit,
-// oldest first.
+// Past returns the causal history of the verdict, that is, the entries that led to the run's failure. It
+// returns at most the latest limit of them, oldest first.
 //
-// An entry depends on its Cause. A message about the verdict's partition also depends on
-// the sender's replica state, and a replica state on the previous one. This is Lamport's
-// happened-before relation without the events that are merely earlier on the same node.
+// An entry depends on its Cause. A message about the verdict's partition also depends on the sender's
+// replica state, and a replica state on the previous one. This is Lamport's happened-before relation
+// without the events that are merely earlier on the same node.
 func (f *Film) Past(limit int) []Thing {
 	p := causalSearch{Film: f, seen: map[Thing]bool{}, previous: map[*Replica]*Replica{}, replicas: map[[2]int][]*Replica{}}
 	for i := range f.Replicas {
@@ -39,6 +39,8 @@ func (f *Film) Past(limit int) []Thing {
 		}
 		p.replicas[[2]int{r.Node, r.Partition}] = append(list, r)
 	}
+	// Start from the verdict's event and operations, and from the replicas of its partition on the nodes
+	// that it names, or on all nodes if it names none.
 	p.addCause(f.Verdict.Cause)
 	for _, o := range f.Verdict.Operations {
 		p.add(&f.Operations[o])
@@ -48,6 +50,7 @@ func (f *Film) Past(limit int) []Thing {
 			p.addReplica(node, f.Verdict.Partition, f.Verdict.At)
 		}
 	}
+	// Always expand the latest entry of the frontier, so that the limit cuts off the oldest history.
 	var found []Thing
 	for len(p.frontier) > 0 && len(found) < limit {
 		latest := 0
@@ -86,6 +89,7 @@ func (p *causalSearch) addCauses(t Thing) {
 	switch t := t.(type) {
 	case *Message:
 		p.addCause(t.Cause)
+		// A response depends on its request.
 		if t.Answers > 0 {
 			p.add(&p.Messages[t.Answers-1])
 		}
@@ -103,14 +107,16 @@ func (p *causalSearch) addCauses(t Thing) {
 		for _, m := range t.Messages {
 			p.add(&p.Messages[m])
 		}
+		// The operation is part of a linearizability violation.
 		if t.Place < 0 {
 			p.addPredecessor(t)
 		}
 	}
 }
 
-// addPredecessor adds the last linearized operation that could precede o, which has no
-// place in the linearization.
+// addPredecessor adds the last linearized operation that could precede o, which has no place in the
+// linearization. The candidates are the operations that were checked together with o (same Order), have a
+// place, and took effect no later than o returned.
 func (p *causalSearch) addPredecessor(o *Operation) {
 	var last *Operation
 	for i := range p.Operations {
@@ -124,6 +130,7 @@ func (p *causalSearch) addPredecessor(o *Operation) {
 	}
 }
 
+// addCause adds the message (c > 0) or the job (c < 0) that c identifies, if any.
 func (p *causalSearch) addCause(c Cause) {
 	switch {
 	case c > 0:

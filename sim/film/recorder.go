@@ -174,6 +174,7 @@ func (c *Camera) Stepped(i int, m Mind) {
 		return
 	}
 	state := Recovering
+	// missing is the name of the node's current phase, which is recorded as the reason.
 	missing, ready := m.Ready()
 	switch {
 	case c.nodes[i].stopping:
@@ -206,6 +207,8 @@ func (c *Camera) recordQuorum(i int, m Mind) {
 	}
 	applied := int64(m.Image().Offset())
 	r := Replica{Partition: metadataLog, Leads: q.Leading(), Epoch: int64(q.Leader().Term), HighWatermark: applied, OnDisk: applied, LogEnd: applied}
+	// The replica is recorded on every node, but the Metadata only when the leader's replica has changed.
+	// The voters stand in for the replicas and the ISR.
 	if c.recordReplica(i, r) && r.Leads {
 		now := Metadata{At: c.k.Now(), Leader: i, Epoch: r.Epoch}
 		for _, v := range q.Members() {
@@ -242,6 +245,7 @@ func (c *Camera) recordImage(m metadata.Image) {
 		return
 	}
 	c.image = m
+	// A partition of a deleted topic gets a last entry without a leader and replicas.
 	for t := range before.Topics() {
 		if _, ok := m.TopicByID(t.ID); !ok {
 			for p := range before.Partitions(t.ID) {
@@ -337,11 +341,14 @@ func (c *Camera) End(verdict, check, text string, about ...any) {
 	if c == nil {
 		return
 	}
+	// Operations that never returned have not been linked to their messages yet.
 	for i := range c.film.Operations {
 		if o := &c.film.Operations[i]; o.Until == 0 {
 			c.linkMessages(o)
 		}
 	}
+	// The verdict's partition is the best available guess: one that about names, else for a failure the
+	// first one of the latest event, else the busiest.
 	v := Verdict{Verdict: verdict, At: c.k.Now(), Check: check, Text: text, Partition: c.busiestPartition(), Cause: c.lastCause}
 	if of := c.partitionsOf(c.lastCause); check != "" && len(of) > 0 {
 		v.Partition = of[0]

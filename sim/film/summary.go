@@ -63,7 +63,8 @@ func readRequest(frame []byte) (req kmsg.Request, kind string, correlation int32
 func readResponse(to kmsg.Request, frame []byte) kmsg.Response {
 	resp := to.ResponseKind()
 	r := kbin.Reader{Src: frame}
-	r.Int32()
+	r.Int32() // correlation id
+	// The header of an ApiVersions response has no tagged fields, even in flexible versions.
 	if resp.IsFlexible() && resp.Key() != kmsg.ApiVersions.Int16() {
 		kmsg.SkipTags(&r)
 	}
@@ -80,7 +81,9 @@ var fieldFormats = map[string]string{
 	"CurrentMetadataOffset": "metadata offset %d", "IsFenced": "fenced", "WantShutdown": "shutting down", "Refused": "rejected: %s",
 }
 
-// summary builds a one-line description of a request or response.
+// summary builds a one-line description of a request or response, as a list of phrases such as "from 7".
+// While it walks the message, topic is the name of the last topic seen, to which the partition numbers
+// that follow belong. partitions collects their indexes in Film.Partitions.
 type summary struct {
 	c          *Camera
 	byTime     bool // the message is a ListOffsets request
@@ -106,6 +109,8 @@ func (s *summary) String() string {
 	return text
 }
 
+// addPartition begins the phrases about a partition of the current topic. A comma separates them from
+// those of the previous partition.
 func (s *summary) addPartition(index int32) {
 	name := fmt.Sprintf("%s-%d", s.topic, index)
 	if len(s.partitions) > 0 {
@@ -157,6 +162,7 @@ func (s *summary) addValue(name string, v reflect.Value) {
 	}
 }
 
+// addNumber describes an integer field with the given name.
 func (s *summary) addNumber(name string, n int64) {
 	switch {
 	case name == "Partition" || name == "Index":
@@ -171,6 +177,8 @@ func (s *summary) addNumber(name string, n int64) {
 	}
 }
 
+// addList describes a slice or array field. Topic ids, record batches and lists of partitions or replicas
+// have their own formats. Other lists are walked element by element.
 func (s *summary) addList(name string, v reflect.Value) {
 	switch list := v.Interface().(type) {
 	case [16]byte:
@@ -209,6 +217,8 @@ func (s *summary) setTopicByID(topic metadata.TopicID) {
 	}
 }
 
+// addRecords describes concatenated record batches by their offset range. It stops at the first batch
+// that is incomplete or corrupt.
 func (s *summary) addRecords(rest []byte) {
 	count, from, next := int32(0), record.Offset(-1), record.Offset(0)
 	for len(rest) > 0 {
@@ -238,6 +248,7 @@ func (c *Camera) summarize(body any) (partitions []int, text string) {
 	case *kmsg.ListOffsetsRequest:
 		s.byTime = true
 	case *wire.QuorumMessages:
+		// Shorten the text of each Raft message: replace the list of its entries by their number.
 		for _, raw := range m.Messages {
 			if q, err := quorum.UnmarshalMessage(raw); err == nil {
 				what, entries, _ := strings.Cut(q.String(), " Entries:[")

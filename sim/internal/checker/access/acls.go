@@ -2,6 +2,9 @@
 // requests of tenants and their responses at each node, and evaluates the node's ACLs and
 // quotas with its own code. A tenant is a simulated client that authenticates and is subject
 // to ACLs and quotas (package tenant).
+//
+// A tenant puts a unique label, called an effect, in everything that it writes. The checker finds these
+// labels in logs and metadata, and so learns which requests took effect.
 package access
 
 import (
@@ -49,6 +52,7 @@ func (p policy) allows(op kmsg.ACLOperation, resource kmsg.ACLResourceType, name
 			continue
 		}
 		protected = true
+		// Skip an ACL for another principal or another host.
 		if a.Principal != "User:*" && a.Principal != string(p.client.Principal) || a.Host != "*" && a.Host != p.client.ClientHost {
 			continue
 		}

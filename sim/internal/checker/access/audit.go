@@ -33,7 +33,8 @@ func (c *Checker) Logged(m *cluster.Machine, attrs []slog.Attr) {
 	}
 }
 
-// checkAudit verifies that the success of a tenant's change was logged since the previous response.
+// checkAudit verifies that the successful request x of a tenant has an audit line with its principal and
+// API. audited lists the changes that the node has logged since its previous response.
 func (c *Checker) checkAudit(m *cluster.Machine, x *exchange, audited []auditedChange) {
 	if want := (auditedChange{string(x.Principal), kmsg.NameForKey(x.Body.Key())}); !slices.Contains(audited, want) {
 		c.Check.Violate(checkAudited, "%s acknowledges %s of %s without an audit line", m.Name, want.api, want.principal)

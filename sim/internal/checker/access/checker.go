@@ -40,7 +40,9 @@ type Checker struct {
 	reauthAfter time.Duration
 }
 
-// process is the checker's state for one run of a node.
+// process is the checker's state for one run of a node. pending holds the tenants' requests that have no
+// response yet. mutedUntil says, by connection, when its throttle time ends. The node must admit no
+// request from the connection before then (KIP-219).
 type process struct {
 	startedAt  metadata.Offset // the cluster's metadata offset when the process started
 	before     metadata.ACLSet // as of the start of the current step
@@ -53,7 +55,8 @@ type process struct {
 	audited    []auditedChange    // since the latest response
 }
 
-// exchange is a tenant's request at a node.
+// exchange is a tenant's request at a node. Its items are the parts that are authorized separately, such
+// as the topics of a Produce request.
 type exchange struct {
 	broker.Request
 	items  []item
@@ -64,6 +67,7 @@ type exchange struct {
 // Attach adds a checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
 	checker := &Checker{Cluster: c, processes: make([]process, len(c.Machines)), names: topicNames{}, permitted: map[string]bool{}}
+	// Each run draws 400 ms, 800 ms or 0, which means no limit.
 	checker.reauthAfter = time.Duration(c.Kernel.Stream("access reauthentication").IntN(3)) * 400 * time.Millisecond
 	c.SASL = checker.SASL
 	c.Observers, c.Taps = append(c.Observers, checker), append(c.Taps, checker)
@@ -77,7 +81,9 @@ func (c *Checker) Starting(m *cluster.Machine, _ *broker.Config) {
 	}
 }
 
-// Stepping implements cluster.Tap.
+// Stepping implements cluster.Tap. It runs before the node handles an event. For an append, it checks the
+// effects in the batches. For a tenant's request, it checks the session and the throttle time, and keeps
+// the request for Replied.
 func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 	p := &c.processes[m.Index]
 	p.before = m.Node.Image().ACLs()
@@ -92,6 +98,8 @@ func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 		if ev.Peer == wire.NoPeer {
 			c.checkSession(m, &ev)
 		}
+		// Follow only tenants: other nodes are peers, and all other clients are anonymous. ApiVersions
+		// needs no authorization.
 		if ev.Peer != wire.NoPeer || ev.Principal == wire.Anonymous || ev.Body.Key() == kmsg.ApiVersions.Int16() {
 			return
 		}
@@ -107,7 +115,9 @@ func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 // Stepped implements cluster.Observer.
 func (c *Checker) Stepped(m *cluster.Machine, _ broker.Event) { c.decide(m) }
 
-// decide evaluates the waiting requests once the node has started.
+// decide evaluates the undecided requests against the node's current ACLs, permits the effects of their
+// allowed items, and charges them to the quotas. It does nothing unless the node handles client requests,
+// which it does while serving and during a controlled shutdown ("leaving").
 func (c *Checker) decide(m *cluster.Machine) {
 	p := &c.processes[m.Index]
 	if len(p.undecided) == 0 {
@@ -135,7 +145,8 @@ func (c *Checker) checkEffects(m *cluster.Machine, effects ...string) {
 	}
 }
 
-// ImageChanged implements cluster.Observer.
+// ImageChanged implements cluster.Observer. It checks the effects that appear in the metadata: topics
+// that tenants created or deleted, and ACLs that they created.
 func (c *Checker) ImageChanged(m *cluster.Machine) {
 	image := m.Node.Image()
 	for t := range image.Topics() {
@@ -156,15 +167,19 @@ func (c *Checker) ImageChanged(m *cluster.Machine) {
 	}
 }
 
-// Replied implements cluster.Tap.
+// Replied implements cluster.Tap. It checks the response to a tenant's request: that the node had loaded
+// its ACLs, that the error codes follow them, and that the throttle time fits the quotas.
 func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response) {
 	c.decide(m)
 	p := &c.processes[m.Index]
 	x, audited := p.pending[to], p.audited
 	p.audited = nil
+	// The request is complete. There is nothing to check if it was not a tenant's, or has no response.
 	if delete(p.pending, to); x == nil || r.Body == nil {
 		return
 	}
+	// The node must not respond before it serves. Nor may its metadata be older than the cluster's was at
+	// its start, unless faults have destroyed more than the cluster can repair (LivenessWaived).
 	if at := m.Node.Image().Offset(); slices.Contains(p.undecided, x) || at < p.startedAt && !c.LivenessWaived() {
 		c.Check.Violate(checkLoaded, "%s responds at metadata offset %d; the cluster was at %d when it started", m.Name, at, p.startedAt)
 	}
@@ -175,6 +190,7 @@ func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response)
 		c.checkListing(m, x, resp)
 		c.checkAddresses(m, resp)
 	case kmsg.Response:
+		// forwarded is set for the APIs that the node forwards to the controller.
 		codes, forwarded := codesOf(resp, c.names)
 		for _, it := range x.items {
 			code, ok := codes[it.name]
@@ -213,13 +229,16 @@ func (c *Checker) checkCode(m *cluster.Machine, x *exchange, name string, code i
 	}
 }
 
-// checkFetch applies the ACLs as of the response. A partition that an incremental response
-// omits counts as served.
+// checkFetch checks a Fetch response, which has at most one partition. A fetch may wait, so the ACLs that
+// count are those at the response. They may have changed within the current step, so the result may
+// follow those from before or after it. A partition that an incremental response omits counts as served.
 func (c *Checker) checkFetch(m *cluster.Machine, x *exchange, resp *wire.FetchResponse) {
 	p, req := &c.processes[m.Index], x.Body.(*kmsg.FetchRequest)
+	// A failed or throttled fetch has no partitions, and says nothing about authorization.
 	if resp.ErrorCode != 0 || len(resp.Topics) == 0 && resp.ThrottleMillis > 0 {
 		return
 	}
+	// An incremental request may omit the topic, so remember it by session.
 	topic, code := p.sessions[req.SessionID], int16(0)
 	if len(req.Topics) > 0 {
 		topic = c.names.of(req.Topics[0].Topic, req.Topics[0].TopicID)

@@ -34,9 +34,13 @@ type session struct {
 	forbidden string
 }
 
-// SASL implements cluster.Cluster.SASL. It takes the place of package security: it verifies a
-// model of each mechanism, and passes the result through the real gate and transport.
+// SASL implements cluster.Cluster.SASL: it returns the SASL settings of a new connection. It takes the
+// place of package security. It verifies a one-message model of each mechanism, and passes the result
+// through the real transport and the real gate, which decides whether a verified login is admitted. Each
+// admitted login is stored for checkSession.
 func (c *Checker) SASL(m *cluster.Machine, conn uint64, peerListener bool) *transport.SASL {
+	// The nodes log in as the user of tenant 0. If ACLs do not deny by default, nothing else keeps
+	// clients off the peer listener, so it admits only that user.
 	g := gate.Gate{Nodes: []string{"User:" + tenant.User(0)}, NodesOnly: peerListener && c.Config.Access.AllowIfNoACL == 1}
 	begin := func(mechanism string, _ wire.Principal) transport.SASLExchange {
 		return func(message []byte) (transport.SASLStep, error) {
@@ -49,6 +53,8 @@ func (c *Checker) SASL(m *cluster.Machine, conn uint64, peerListener bool) *tran
 				c.countFailure(err)
 				return transport.SASLStep{}, err
 			}
+			// Compute the expiry independently of the gate: the shorter of the credential's lifetime and
+			// connections.max.reauth.ms, where 0 means no limit.
 			s := session{wire.Principal(login.Principal), clock.Never, forbidden}
 			for _, limit := range []time.Duration{login.Lifetime, c.reauthAfter} {
 				if limit > 0 {
@@ -74,7 +80,9 @@ func (c *Checker) countFailure(err error) {
 	}
 }
 
-// verify checks a credential. forbidden is the model's own reason to reject the login.
+// verify checks the credential in a message of the form "user\x00secret". err is set if it is invalid.
+// forbidden is set if it is valid, but no client may be served with it. verify does not enforce that: the
+// gate must, and checkSession reports a violation if it does not.
 func (c *Checker) verify(m *cluster.Machine, mechanism string, message []byte, peerListener bool) (l gate.Login, forbidden string, err error) {
 	user, secret, _ := strings.Cut(string(message), "\x00")
 	l.Principal = "User:" + user
@@ -84,11 +92,14 @@ func (c *Checker) verify(m *cluster.Machine, mechanism string, message []byte, p
 	}
 	switch image := m.Node.Image(); {
 	case mechanism == tenant.OAuth:
+		// The model of a token is just its lifetime.
 		l.Lifetime, err = time.ParseDuration(secret)
 	case mechanism == tenant.Plain && secret == tenant.NodePassword && isNode:
 		l.NodePassword, forbidden = true, "has the nodes' password"
 	case mechanism == tenant.Plain && secret == tenant.Password:
 	case mechanism == tenant.SCRAM && isStored(image, user, secret):
+		// SCRAM credentials are stored in the metadata. A node that is still starting may have an
+		// outdated one, which Stale tells the gate.
 		phase, _ := m.Node.Ready()
 		l.Stale = phase == "recovering" || phase == "joining"
 		if image.Offset() < c.processes[m.Index].startedAt && !c.LivenessWaived() {

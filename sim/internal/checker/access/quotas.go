@@ -30,7 +30,9 @@ type meterKey struct {
 	quota  string
 }
 
-// meter is a client's usage of one byte rate.
+// meter is a client's usage of one byte rate. usage gives the lower bound of the throttle time, so it
+// holds only the bytes that certainly count against the current quotas. totalBytes gives the upper bound,
+// so it holds all that may count.
 type meter struct {
 	quotas     metadata.QuotaSet
 	usage      []usage // since the quotas last changed
@@ -42,9 +44,11 @@ type usage struct {
 	bytes int64
 }
 
-// rateOf returns the value of the most specific quota that covers a request, in millionths, or
-// 0. A match on the user outranks one on the client id, and an exact name outranks the default.
+// rateOf returns the value of the most specific quota that covers a request, in millionths, or 0 if there
+// is none. A match on the user outranks one on the client id, and an exact name outranks the default.
 func rateOf(m *cluster.Machine, x *exchange, key string) (rate int64) {
+	// score rates the user or the client id of a quota from 0 to 2. Another client's name makes the total
+	// negative, which excludes the quota. The user's weight of 3 exceeds any score of the client id.
 	score := func(n metadata.QuotaName, name string) int {
 		switch {
 		case !n.Present:
@@ -66,7 +70,9 @@ func rateOf(m *cluster.Machine, x *exchange, key string) (rate int64) {
 	return rate
 }
 
-// add charges bytes to a client's quota and returns its meter.
+// add charges bytes of the request x to a client's quota and returns its meter. A change of any quota
+// clears the meter's usage. If the quotas have changed since x arrived, the bytes count only in
+// totalBytes.
 func (ms meters) add(m *cluster.Machine, x *exchange, key string, bytes int64) *meter {
 	k := meterKey{x.Principal, key}
 	if ms.byKey[k] == nil {
@@ -98,6 +104,7 @@ func (ms meters) replied(m *cluster.Machine, x *exchange, r wire.Response) strin
 	key := produceKey
 	switch resp := r.Body.(type) {
 	case *kmsg.ProduceResponse:
+		// arrived has charged the request. Adding 0 bytes only gets the meter.
 		mt, millis = ms.add(m, x, key, 0), resp.ThrottleMillis
 	case *wire.FetchResponse:
 		var bytes int64
@@ -114,14 +121,20 @@ func (ms meters) replied(m *cluster.Machine, x *exchange, r wire.Response) strin
 	if rate := time.Duration(rateOf(m, x, key) / 1e6); rate > 0 {
 		most = time.Duration(mt.totalBytes) * time.Second / rate
 		var bytes int64
+		// For the interval from each usage until now, take the time that its bytes need at the rate, less
+		// the burst and the time that has passed. If the quotas have changed since the request arrived,
+		// least stays 0.
 		for i := len(mt.usage) - 1; i >= 0 && x.quotas == mt.quotas; i-- {
 			bytes += mt.usage[i].bytes
 			least = max(least, time.Duration(bytes)*time.Second/rate-burst-m.Now().Sub(mt.usage[i].at))
 		}
 	}
+	// The request time quota is not modelled. It may throttle for up to one quota window.
 	if rateOf(m, x, "request_percentage") > 0 {
 		most = max(most, burst)
 	}
+	// Mute is how long the node stops admitting requests on the connection. It must equal the throttle
+	// time in the response.
 	if r.Mute != cluster.Millis(int64(millis)) || r.Mute < least-rounding || r.Mute > most {
 		return fmt.Sprintf("throttle time of %d ms and muted for %v, want %v to %v", millis, r.Mute, least, most)
 	}

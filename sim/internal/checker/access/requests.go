@@ -10,7 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
 )
 
-// item is a part of a request that is authorized on its own.
+// item is a part of a request that is authorized on its own. name is the key of its error code in the
+// result of codesOf: the topic, or "" for the single item of DeleteTopics and CreateACLs. allowed
+// evaluates the item against a client's ACLs.
 type item struct {
 	name    string
 	effect  string // label that the tenant embeds in what the item changes, or empty
@@ -27,7 +29,9 @@ func (n topicNames) of(name string, id metadata.TopicID) string {
 	return n[id]
 }
 
-// itemsOf lists the items of the requests that tenants send, other than Fetch.
+// itemsOf lists the items of the requests that tenants send. Fetch and Metadata have none, because they
+// are checked separately. It relies on the shape of those requests: one partition per topic, one label
+// per write, and a single topic deletion or ACL creation.
 func itemsOf(r *broker.Request, names topicNames) (items []item) {
 	add := func(name, effect string, allowed func(policy) bool) {
 		items = append(items, item{name, effect, allowed})
@@ -56,6 +60,7 @@ func itemsOf(r *broker.Request, names topicNames) (items []item) {
 		}
 	case *kmsg.DeleteTopicsRequest:
 		const remove = kmsg.ACLOperationDelete
+		// Newer versions name the topic by id.
 		var name string
 		if len(req.Topics) > 0 {
 			name = names[req.Topics[0].TopicID]
@@ -69,6 +74,7 @@ func itemsOf(r *broker.Request, names topicNames) (items []item) {
 	return items
 }
 
+// deletionOf returns the effect label of a topic's deletion, which writes nothing that could carry one.
 func deletionOf(topic string) string { return "the deletion of " + topic }
 
 // codesOf returns the error code of each item in a response, and whether the controller

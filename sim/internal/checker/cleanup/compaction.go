@@ -28,14 +28,16 @@ type version struct {
 	crc uint32
 }
 
-// pass holds the settings of a compaction pass. It can affect only records that
-// were committed when it began.
+// pass holds the settings of a compaction pass, which is one run of the cleaner over one replica:
+// min.compaction.lag.ms and delete.retention.ms. A pass can affect only records that were committed when
+// it began.
 type pass struct {
 	lagMillis, tombstoneMillis int64
 	committed                  int // number of records committed when the pass began
 }
 
-// Compacting records that a replica begins a compaction pass under a configuration.
+// Compacting records that a replica begins a compaction pass under a configuration. The pass replaces an
+// earlier one with the same settings, since it covers all the records of that one.
 func (l *Log) Compacting(c metadata.TopicConfig) {
 	l.passes = slices.DeleteFunc(l.passes, func(p pass) bool {
 		return p.lagMillis == c.MinCompactionLagMillis && p.tombstoneMillis == c.DeleteRetentionMillis
@@ -43,7 +45,8 @@ func (l *Log) Compacting(c metadata.TopicConfig) {
 	l.passes = append(l.passes, pass{c.MinCompactionLagMillis, c.DeleteRetentionMillis, len(l.committed)})
 }
 
-// settings returns the most permissive settings of the passes since r was committed.
+// settings returns the most permissive settings of the passes that began after r was committed. ok is
+// false if there was none.
 func (l *Log) settings(r *Record) (least pass, ok bool) {
 	least = pass{lagMillis: math.MaxInt64, tombstoneMillis: math.MaxInt64}
 	for _, p := range l.passes {
@@ -55,17 +58,21 @@ func (l *Log) settings(r *Record) (least pass, ok bool) {
 	return least, ok
 }
 
-// Verify checks that b is an original batch, or what compaction may have left of
-// one or more by now.
+// Verify checks that b is an original batch, or what compaction may have left of one or more by now. It
+// also updates the model with the removals and the delete horizon that b shows. Successful results are
+// cached.
 func (l *Log) Verify(b record.Batch) (*Stored, *Failure) {
 	v := version{position{b.LeaderEpoch(), b.BaseOffset()}, b.CRC()}
 	if s := l.verified[v]; s != nil {
 		return s, nil
 	}
 	s := &Stored{position: v.position, next: b.NextOffset()}
+	// Find the originals of the same leader epoch that together cover b's offsets.
 	for at := s.base; at != s.next; {
 		original := l.originals[position{s.epoch, at}]
-		// A follower that starts at the leader's log start trims a gap batch there.
+		// A follower that starts at the leader's log start trims a gap batch there. An empty batch that
+		// begins at or below Deletable may therefore begin inside an original, so search backwards for
+		// it.
 		for base := at - 1; original == nil && base >= 0 && at == s.base && at <= l.Deletable && b.Count() == 0; base-- {
 			original = l.originals[position{s.epoch, base}]
 		}
@@ -88,14 +95,19 @@ func (l *Log) Verify(b record.Batch) (*Stored, *Failure) {
 	return s, nil
 }
 
-// match compares b with its original and fills in s.present.
+// match compares b with its original and fills in s.present. Records below deletable are exempt from the
+// check of the transactional flag.
 func (s *Stored) match(b record.Batch, deletable record.Offset) *Failure {
+	// A gap batch has no records to compare. It stores its end offset in its sequence field, and IsGap
+	// checks that the two still agree.
 	if b.Count() == 0 && b.ProducerID() == record.NoProducer {
 		if !b.IsGap() {
 			return fail(CheckUnchanged, "a gap batch has moved: [%d, %d)", s.base, s.next)
 		}
 		return nil
 	}
+	// Any other batch derives from exactly one original. It keeps the producer fields and, unless it has
+	// become empty, the codec.
 	original := s.Originals[0]
 	if was := original.Bytes; len(s.Originals) > 1 || b.ProducerID() != was.ProducerID() || b.ProducerEpoch() != was.ProducerEpoch() ||
 		b.BaseSequence() != was.BaseSequence() || b.Count() > 0 && b.Codec() != was.Codec() {
@@ -110,6 +122,7 @@ func (s *Stored) match(b record.Batch, deletable record.Offset) *Failure {
 		if content(e) != content(r.Entry) {
 			return fail(CheckUnchanged, "a record differs: offset %d has key %q and timestamp %d, had %q and %d", e.Offset, e.Key, e.Timestamp, r.Key, r.Timestamp)
 		}
+		// Compaction may clear the transactional flag only after the transaction has committed.
 		if r.State != Visible && !b.Transactional() && r.Offset >= deletable {
 			return fail(CheckOutcome, "an open or aborted record is no longer transactional: offset %d", r.Offset)
 		}
@@ -139,7 +152,10 @@ func (l *Log) checkRemovals(s *Stored) *Failure {
 	return nil
 }
 
-// checkRemoval checks that compaction was allowed to remove r.
+// checkRemoval checks that compaction was allowed to remove r, and counts the removal. The cases are
+// ordered, so the last two see only a tombstone that is the latest record of its key. It must stay for
+// delete.retention.ms after its commit. It must also stay until its delete horizon, which some replica
+// must have shown, unless the model may have missed that (Unobserved).
 func (l *Log) checkRemoval(r *Record) *Failure {
 	_, now := l.clock()
 	switch p, compacted := l.settings(r); {
@@ -165,11 +181,13 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 	return nil
 }
 
-// checkHorizon records the delete horizon (KIP-534) of the tombstones in a batch.
+// checkHorizon records the delete horizon (KIP-534) of the tombstones in a batch, which is the time from
+// which they may be removed. It checks that only committed tombstones have one.
 func (l *Log) checkHorizon(s *Stored, b record.Batch) *Failure {
 	if !b.DeleteHorizon() {
 		return nil
 	}
+	// A batch with the delete horizon flag stores the horizon in place of its base timestamp.
 	horizon := b.BaseTimestamp()
 	for _, r := range s.present {
 		if r.Value != nil {

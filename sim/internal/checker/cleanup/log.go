@@ -1,6 +1,10 @@
 // Package cleanup is the reference model for retention and compaction. It keeps
 // every record that a leader appended to a partition, and decides whether a
 // replica or a fetch response may lack one. It shares no code with the cleaner.
+//
+// An original is a batch as its leader appended it. A record is committed once a high watermark has
+// passed it, whatever the outcome of its transaction. It is superseded once a later record with its key
+// is visible to read_committed consumers. Records below Log.Deletable may be missing from any replica.
 package cleanup
 
 import (
@@ -114,6 +118,7 @@ func (l *Log) Append(b record.Batch) *Failure {
 	}
 	at := position{b.LeaderEpoch(), b.BaseOffset()}
 	l.originals[at] = original
+	// A cached result of Verify would still point to the replaced batch's records.
 	delete(l.verified, version{at, b.CRC()})
 	return nil
 }
@@ -139,7 +144,8 @@ func (l *Log) Commit(epoch record.LeaderEpoch, base record.Offset) (committed *B
 	return committed
 }
 
-// MillisBetween bounds from above the time between the appends of two committed records.
+// MillisBetween returns an upper bound of the time between the appends of two committed records: from the
+// earliest clock at the first append to the latest clock at the second.
 func (l *Log) MillisBetween(earlier, later record.Offset) int64 {
 	var from, to record.Timestamp
 	for _, r := range l.committed {
@@ -169,6 +175,7 @@ func (l *Log) Misplaced(b record.Batch) bool {
 func content(e codec.Entry) digest.Digest {
 	var d digest.Digest
 	field := func(p []byte) {
+		// Distinguish a null field from an empty one.
 		if p == nil {
 			d.Word(math.MaxUint64)
 		}
@@ -191,7 +198,10 @@ func (l *Log) superseded(r *Record) bool {
 	return r.Key != nil && last != nil && last.Offset > r.Offset
 }
 
-// mayBeCompacted reports whether some replica may have compacted r away.
+// mayBeCompacted reports whether some replica may have compacted r away. That is so if the model has seen
+// the removal. If it may have missed removals and a compaction pass has begun, it is also so for every
+// record that compaction can remove: an aborted record, a transaction marker, a record without a key, a
+// tombstone, or a superseded record.
 func (l *Log) mayBeCompacted(r *Record) bool {
 	return r.removed || l.Unobserved && len(l.passes) > 0 && (r.State == Aborted || r.State == Marker || r.Key == nil || r.Value == nil || l.superseded(r))
 }

@@ -11,7 +11,9 @@ type Found struct {
 	Timestamp record.Timestamp
 }
 
-// beats reports whether r is a better result than f for a lookup of target.
+// beats reports whether r is a better result than f for a lookup of target. For MaxTimestamp the best is
+// the first record with the greatest timestamp. Otherwise it is the first record whose timestamp is at
+// least target.
 func (r *Record) beats(f Found, target record.Timestamp) bool {
 	if target == MaxTimestamp {
 		return r.Timestamp > f.Timestamp || r.Timestamp == f.Timestamp && r.Offset < f.Offset
@@ -30,9 +32,11 @@ func (c *Replica) Lookup(target record.Timestamp) Found {
 	return f
 }
 
-// VerifyLookup checks the result f of a timestamp lookup while cleanup may be running. f must be
-// a committed record, and no better match may certainly still exist. Only offsets below known
-// count, which clients had seen before the lookup was sent.
+// VerifyLookup checks the result f of a timestamp lookup while cleanup may be running. f must be a
+// committed record that matches target, or "not found". The lookup must not have missed a better match
+// that certainly existed: one that neither retention nor compaction can have removed, and that is below
+// known, the end offset that clients had seen when the lookup was sent. Nothing is checked after an
+// unclean election.
 func (l *Log) VerifyLookup(target record.Timestamp, known record.Offset, f Found) *Failure {
 	if l.Diverged {
 		return nil

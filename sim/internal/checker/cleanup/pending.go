@@ -11,7 +11,9 @@ import (
 // The functions in this file describe what cleanup must still do to an idle log,
 // given enough time. They return "" if nothing is left.
 
-// PendingRetention describes the records that retention must still delete from a leader's log.
+// PendingRetention describes the records that retention must still delete from a leader's log. With a
+// time limit, every record of an idle log must expire. With only a size limit, the first segment must be
+// deleted if the later ones alone reach the limit.
 func PendingRetention(view storage.View, c metadata.TopicConfig) string {
 	switch after := bytesAfter(view, view.Start()); {
 	case !c.Delete || view.Start() == view.End():
@@ -24,7 +26,8 @@ func PendingRetention(view storage.View, c metadata.TopicConfig) string {
 }
 
 // PendingByRatio describes a dirty ratio above min.cleanable.dirty.ratio. It is for logs without
-// max.compaction.lag.ms.
+// max.compaction.lag.ms. The ratio is the share of the inactive segments' bytes that has not been
+// compacted, which is those from the offset Clean on.
 func PendingByRatio(view storage.View, c metadata.TopicConfig) string {
 	var dirty, sealed int64
 	for s := range view.Segments() {

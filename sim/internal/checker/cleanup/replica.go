@@ -30,13 +30,14 @@ func (c *Replica) records() iter.Seq[*Record] {
 	}
 }
 
-// lacks reports whether the replica has r's batch without r.
+// lacks reports whether compaction has removed r from this replica: the replica has the batch that covers
+// r's offset, from the same leader epoch, but that batch no longer holds r.
 func (c *Replica) lacks(r *Record) bool {
 	i := sort.Search(len(c.Batches), func(i int) bool { return c.Batches[i].next > r.Offset })
 	return i < len(c.Batches) && c.Batches[i].epoch == r.epoch && !slices.Contains(c.Batches[i].present, r)
 }
 
-// duplicate describes a record that another below limit supersedes, or returns "".
+// duplicate describes a key that occurs twice below limit, or returns "".
 func (c *Replica) duplicate(limit record.Offset) string {
 	seen := map[string]record.Offset{}
 	for r := range c.records() {
@@ -59,12 +60,16 @@ func (c *Replica) duplicate(limit record.Offset) string {
 // offset up to which the replica claims to be compacted.
 func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 	for i := 1; i < len(c.Batches); i++ {
-		// A consumer may see a gap batch grow over offsets that it has passed.
+		// A hole is allowed only in a consumer's scan, which may lack empty batches. An overlap is
+		// allowed only for an empty batch: compaction may extend one backwards over offsets that a
+		// consumer has already read.
 		if end, base := c.Batches[i-1].next, c.Batches[i].base; end < base && !c.Fetched || end > base && len(c.Batches[i].present) > 0 {
 			return fail(CheckUnchanged, "offsets are not contiguous: a batch ends at %d, the next begins at %d", end, base)
 		}
 	}
 	for r := range c.records() {
+		// Look only at visible values that have a later record of their key. If this replica has removed
+		// the key's last record, which must have been a tombstone, the old value has come back to life.
 		if r.Value == nil || r.State != Visible || r.Offset < l.Deletable || l.Diverged || !l.superseded(r) {
 			continue
 		}
@@ -78,15 +83,17 @@ func (l *Log) Audit(c *Replica, clean record.Offset) *Failure {
 	return nil
 }
 
-// MayNeedRecopy reports whether a replica whose log ends at end has a reason to discard
-// it: it lacks a tombstone or marker that may be purged, or it compacted a history that an
-// unclean election has replaced.
+// MayNeedRecopy reports whether a follower whose log ends at end has a reason to discard the log and copy
+// it from the leader again. That requires that compaction has run. Then either the follower has not
+// received a tombstone or transaction marker that the leader may have purged, or it may have compacted a
+// history that an unclean election has replaced.
 func (l *Log) MayNeedRecopy(end record.Offset) bool {
 	missed := func(r *Record) bool { return (r.Value == nil || r.State == Marker) && r.Offset >= end }
 	return len(l.passes) > 0 && (l.Diverged || slices.ContainsFunc(l.committed, missed))
 }
 
-// VerifySkipped checks that a fetch response has left out no record in [from, to).
+// VerifySkipped checks a fetch response that has no records in [from, to). Every committed record there
+// must be deletable or possibly compacted. Nothing is checked after an unclean election.
 func (l *Log) VerifySkipped(from, to record.Offset) *Failure {
 	for _, r := range l.committed {
 		if r.Offset >= max(from, l.Deletable) && r.Offset < to && !l.mayBeCompacted(r) && !l.Diverged {

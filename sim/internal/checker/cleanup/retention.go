@@ -6,10 +6,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Expire checks a leader's decision to delete everything below start. Each record
-// must be older than retention.ms, or the segments after its own must hold at
-// least retention.bytes. If part of a segment may expire, retainedBytes is the size of the
-// log from start on, which counts too.
+// Expire checks a leader's decision to delete everything below start, and raises Deletable to start if it
+// is allowed. Each deleted record must be older than retention.ms, or the segments after its own must
+// hold at least retention.bytes. A negative setting disables its limit.
+//
+// A node that is low on space may also expire part of a segment. The caller then passes the size of the
+// log from start on as retainedBytes, and it is enough that this reaches retention.bytes. Otherwise it
+// passes 0.
 func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.View, retainedBytes int64) *Failure {
 	if start <= l.Deletable {
 		return nil
@@ -23,6 +26,8 @@ func (l *Log) Expire(start record.Offset, c metadata.TopicConfig, view storage.V
 	_, now := l.clock()
 	for _, r := range l.committed {
 		age := int64(now - r.Timestamp)
+		// Skip the records that this decision does not delete, that may already be gone, or that are old
+		// enough. The size limit must justify the rest.
 		if r.Offset < l.Deletable || r.Offset >= start || l.mayBeCompacted(r) || c.RetentionMillis >= 0 && age >= c.RetentionMillis {
 			continue
 		}

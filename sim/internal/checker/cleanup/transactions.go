@@ -17,7 +17,8 @@ const (
 	Marker
 )
 
-// track updates the transactions with a record that has just been committed.
+// track sets the State of a record of batch b that the high watermark has just passed. A marker also ends
+// its producer's open transaction: the open records become Aborted, or Visible if it is a commit marker.
 func (l *Log) track(b record.Batch, r *Record) {
 	id := b.ProducerID()
 	switch marker, isMarker := b.Marker(); {

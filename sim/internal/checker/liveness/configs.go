@@ -72,6 +72,7 @@ func (c *Customer) configureAs(kind kmsg.ConfigResourceType, name, key, to strin
 // replaceTopicConfig uses AlterConfigs to replace the topic's whole configuration, first
 // with compaction settings and then with none.
 func (c *Customer) replaceTopicConfig() {
+	// The lag of one year keeps compaction from removing the probe's records.
 	all := map[string]string{"cleanup.policy": "compact,delete", "min.cleanable.dirty.ratio": "0.25", "min.compaction.lag.ms": "31536000000"}
 	keys := slices.Sorted(maps.Keys(all))
 	for _, some := range [][]string{keys, nil} {
@@ -99,8 +100,9 @@ func (c *Customer) replaceTopicConfig() {
 	}
 }
 
-// awaitConfig waits until a node reports a config with the given value and source, or
-// without a dynamic value if value is empty. It also checks the synonyms.
+// awaitConfig waits until a node reports a config with the given value and source, or without a dynamic
+// value if value is empty. It also checks the synonyms, which are the config's values from all sources in
+// order of precedence: none may be listed twice, and the first must be the effective value.
 func (c *Customer) awaitConfig(n metadata.NodeID, kind kmsg.ConfigResourceType, name, key, value string, source kmsg.ConfigSource) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kind, name, []string{key}

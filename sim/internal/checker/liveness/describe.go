@@ -49,6 +49,8 @@ func (c *Customer) Describe(t Truth) {
 		for _, v := range p.CurrentVoters {
 			voters = append(voters, v.ReplicaID)
 		}
+		// In an idle quorum every member has the whole log. Version 1 of the response adds their fetch
+		// times, and version 2 their endpoints.
 		members := slices.Concat(p.CurrentVoters, p.Observers)
 		for _, s := range members {
 			if s.LogEndOffset != p.HighWatermark {
@@ -114,8 +116,10 @@ func (c *Customer) ElectAll(t Truth) {
 	})
 }
 
-// checkPagination reads all partitions from a node with DescribeTopicPartitions and a
-// random page size, and compares them with the metadata image.
+// checkPagination reads all partitions from a node with DescribeTopicPartitions and a random page size,
+// and compares them with the metadata image. It uses the retries of eventually as its loop: the callback
+// advances the request's cursor and returns notYet until the last page. After a mismatch it starts again
+// from the first page.
 func (c *Customer) checkPagination(n metadata.NodeID, t Truth) {
 	var got []string
 	limit := 1 + c.Kernel.Stream("pages", uint64(n)).IntN(7)
@@ -128,6 +132,7 @@ func (c *Customer) checkPagination(n metadata.NodeID, t Truth) {
 				got = append(got, fmt.Sprint(*t.Topic, p.Partition, p.LeaderID, p.LeaderEpoch, p.Replicas, p.ISR, p.EligibleLeaderReplicas))
 			}
 		}
+		// No page may exceed the limit, and only the last may be shorter.
 		if n := len(got) - before; n > limit || n < limit && r.NextCursor != nil {
 			return fmt.Errorf("%d partitions, want %d", n, limit)
 		}
@@ -152,7 +157,8 @@ func formatPartitions(m metadata.Image) (list []string) {
 	return list
 }
 
-// formatLogDirs formats the logs of a response like Truth.Logs, and sorts them.
+// formatLogDirs formats the logs of a response like Truth.Logs, and sorts them. OffsetLag should be 0. It
+// is added to the size so that any other value causes a mismatch.
 func formatLogDirs(r *kmsg.DescribeLogDirsResponse) (list []string) {
 	for _, d := range r.Dirs {
 		for _, t := range d.Topics {
@@ -186,8 +192,8 @@ func (c *Customer) Unregister(stopped metadata.NodeID) {
 	c.awaitFencedListed(stopped, false)
 }
 
-// awaitFencedListed waits until every node's DescribeCluster lists the stopped broker if
-// and only if it is registered and the request includes fenced brokers.
+// awaitFencedListed waits until every node's DescribeCluster lists the stopped broker if and only if it
+// is registered and the request includes fenced brokers, which needs version 2.
 func (c *Customer) awaitFencedListed(stopped metadata.NodeID, registered bool) {
 	for _, includeFenced := range []bool{true, false} {
 		req := kmsg.NewPtrDescribeClusterRequest()

@@ -42,6 +42,7 @@ func (q *Inquirer) Happen(kernel.What, uint64) {
 		return
 	}
 	rng := q.Kernel.Stream("inquirer", q.ticks)
+	// The first call comes from Begin, and only sets the timer.
 	if q.ticks++; q.ticks > 1 && !q.inFlight {
 		logDirs, producers := kmsg.NewPtrDescribeLogDirsRequest(), kmsg.NewPtrDescribeProducersRequest()
 		producers.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: q.Topic, Partitions: []int32{0}}}
@@ -83,6 +84,8 @@ func inconsistency(resp kmsg.Response, nodes int) string {
 		for _, d := range r.Dirs {
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
+					// A future replica is the target of a move between directories, so it needs a second
+					// one.
 					if p.Size < 0 || p.OffsetLag < 0 || p.IsFuture && len(r.Dirs) == 1 {
 						return fmt.Sprintf("%s-%d has %d bytes and lags %d", t.Topic, p.Partition, p.Size, p.OffsetLag)
 					}

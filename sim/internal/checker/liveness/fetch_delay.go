@@ -17,6 +17,8 @@ import (
 func (c *Customer) checkFetchDelays() {
 	const wait = 500 * time.Millisecond
 	rng := c.Kernel.Stream("waits")
+	// size is that of each of the probe's batches. The limits lie around it. MinBytes is drawn from the
+	// first five, and the maximums from all, so that they are often large.
 	size := int32(len(c.produceRequest(c.partition(0), 0).Topics[0].Partitions[0].Records))
 	limits := []int32{0, 1, size, size + 1, 1 << 20, 1 << 20, 1 << 20, 1 << 20}
 	for range 4 {
@@ -25,11 +27,15 @@ func (c *Customer) checkFetchDelays() {
 		req := c.fetchRequest(c.partition(i), from)
 		partitionMaxBytes := &req.Topics[0].Partitions[0].PartitionMaxBytes
 		req.MinBytes, req.MaxBytes, *partitionMaxBytes = limits[rng.IntN(5)], limits[rng.IntN(8)], limits[rng.IntN(8)]
+		// Use either isolation level, and either no session (epoch -1) or a new one (epoch 0).
 		req.MaxWaitMillis, req.IsolationLevel, req.SessionEpoch = int32(wait.Milliseconds()), int8(rng.IntN(2)), -int32(rng.IntN(2))
 		availableBytes := int32(0)
 		if from < c.ends[i] {
 			availableBytes = size
 		}
+		// The fetch must wait if its offset is in range and the available bytes reach neither MinBytes
+		// nor a maximum. A partition's first batch is returned even with a limit of 0, so that counts as
+		// 1.
 		delayed := from <= c.ends[i] && availableBytes < min(req.MinBytes, req.MaxBytes, max(*partitionMaxBytes, 1))
 		var took time.Duration
 		timed := func(req kmsg.Request, a client.Answer) {
@@ -46,6 +52,7 @@ func (c *Customer) checkFetchDelays() {
 			}
 			got := &r.Topics[0].Partitions[0]
 			switch {
+			// The only expected error is OFFSET_OUT_OF_RANGE for a fetch beyond the end.
 			case got.ErrorCode != 0 && (from <= c.ends[i] || got.ErrorCode != kerr.OffsetOutOfRange.Code):
 				return errorFor(got.ErrorCode)
 			case len(got.RecordBatches) != int(availableBytes):

@@ -31,10 +31,12 @@ func (c *Customer) expectRejection(what string, to route, req kmsg.Request, want
 
 // checkInvalidRequests checks the error codes of a range of invalid requests.
 func (c *Customer) checkInvalidRequests() {
+	// Topic names collide if they differ only in '.' and '_'. The name of the probe's topic has a '.'.
 	colliding := c.Topic
 	colliding.Name = strings.ReplaceAll(colliding.Name, ".", "_")
 	first, unknown := c.partition(0), c.partition(len(c.assignment))
 	topic := c.Topic.Name
+	// A sequence gap is rejected only while the partition has the producer's state, so refresh that.
 	c.renewProducer()
 	c.expectRejection("a batch with a sequence gap", c.leader(first), c.produceRequest(first, c.ends[0]+1), kerr.OutOfOrderSequenceNumber)
 	for _, x := range []struct {

@@ -22,6 +22,7 @@ const (
 // checkLeaderHints sends Produce and Fetch for partition 0 to every node but its leader,
 // with or without a replica. Each must respond with the leader's id, epoch and endpoint.
 func (c *Customer) checkLeaderHints() {
+	// Wait until all nodes agree on the leader, and store its epoch in c.epochs.
 	c.SeePlaced()
 	p, leader := c.partition(0), c.assignment[0][0]
 	c.SeeOffset(p, client.Latest, c.ends[0]) // lets the client learn the topic id

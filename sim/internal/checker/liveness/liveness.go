@@ -2,6 +2,13 @@
 // API on a healed cluster. It requires that valid requests complete in bounded time and
 // take effect on every node, that invalid ones get the right error, and that the describe
 // APIs are accurate.
+//
+// The probe client is Customer. It has a topic and a consumer group of its own, and tracks their expected
+// state, such as each partition's replicas (assignment) and end offset (ends). Nearly every check is a
+// call of eventually, which repeats a request until a callback accepts the response. The callback returns
+// nil to accept it, notYet or a retriable Kafka error to try again, and any other error to report a
+// violation at once. errorFor converts an error code, and treats the errors that are passed with it as
+// success.
 package liveness
 
 import (
@@ -102,6 +109,8 @@ func (c *Customer) node(n metadata.NodeID) route {
 func eventually[R kmsg.Response](c *Customer, what string, to route, req kmsg.Request, check func(R) error) {
 	var err error
 	inFlight, done := false, c.stopped
+	// Wait calls this function after every simulator event. It sends the next attempt whenever none is in
+	// flight and the backoff has ended.
 	if c.Wait(c.limit(), func() bool {
 		if inFlight || done || c.backingOff {
 			return done
@@ -113,6 +122,7 @@ func eventually[R kmsg.Response](c *Customer, what string, to route, req kmsg.Re
 				err = check(resp.(R))
 			}
 			timedOut := errors.Is(err, client.ErrNoAnswer) && c.allNodesUp() && c.Kernel.Now().Sub(sentAt) >= Patience
+			// The check ends on success, on a timeout, and on an error that is not retriable.
 			if inFlight, done = false, err == nil || timedOut || !retriable(err); !done {
 				c.invalidateLeaders()
 				c.backingOff = true

@@ -35,6 +35,7 @@ func (c *Customer) Alone(n metadata.NodeID) {
 	remove, deleteRecords, write := kmsg.NewPtrDeleteTopicsRequest(), deleteRecordsRequest(first, c.ends[0]), c.produceRequest(first, c.ends[0])
 	remove.TimeoutMillis, remove.TopicNames, remove.Topics = ms, []string{"nothing"}, []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("nothing")}}
 	deleteRecords.TimeoutMillis, write.TimeoutMillis = ms, ms
+	// The DeleteRecords request may take effect, so the replication checker must allow the deletion.
 	c.Watch.Deleting(first, c.ends[0])
 	requests := []kmsg.Request{
 		cluster, autoCreate, group, client.DescribeQuorum(), kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),

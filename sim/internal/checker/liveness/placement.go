@@ -58,6 +58,8 @@ func (c *Customer) evenlySpread(assignment [][]int32) bool {
 	racks := func(list []string) int { slices.Sort(list); return len(slices.Compact(list)) }
 	wantRacks := min(racks(all), int(c.Topic.Replication))
 	for _, n := range c.Nodes {
+		// successors collects the second replica, which takes over when n fails, of each partition that n
+		// leads. A partition with one replica contributes that one.
 		var successors []int32
 		for _, replicas := range assignment {
 			var in []string

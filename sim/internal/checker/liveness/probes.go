@@ -28,8 +28,9 @@ func (c *Customer) Deeds() {
 	}
 }
 
-// checkTimestampLookup checks ListOffsets for the maximum timestamp, an existing timestamp
-// and one beyond the log end. It repeats the first after deleting all but the last record.
+// checkTimestampLookup checks ListOffsets for the maximum timestamp, an existing timestamp and one beyond
+// the log end. It repeats the first after deleting all but the last record. The record at offset n has
+// the timestamp c.Wall+n. SeeOffset waits for the given result, where -1 means "not found".
 func (c *Customer) checkTimestampLookup() {
 	c.SeeOffset(c.partition(0), client.Greatest, c.ends[0]-1)
 	c.SeeOffset(c.partition(0), c.Wall+record.Timestamp(c.ends[0]-2), c.ends[0]-2)
@@ -45,7 +46,7 @@ func (c *Customer) Share() {
 	c.deleteGroup()
 }
 
-// addPartition adds a partition with a manual replica assignment.
+// addPartition adds a partition with a manual replica assignment, and waits until every node reports it.
 func (c *Customer) addPartition() {
 	topic := kmsg.NewCreatePartitionsRequestTopic()
 	topic.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: c.assignNextPartition()}}
@@ -58,8 +59,9 @@ func (c *Customer) addPartition() {
 	c.SeePlaced()
 }
 
-// checkDescribeProducers waits until the leader of partition 0 lists the probe as its only
-// producer, with the right epoch and sequence.
+// checkDescribeProducers waits until the leader of partition 0 lists the probe as its only producer, with
+// the right epoch and sequence. The probe's sequence numbers equal the offsets. It first appends a batch,
+// in case its producer state has expired.
 func (c *Customer) checkDescribeProducers() {
 	c.renewProducer()
 	req := kmsg.NewPtrDescribeProducersRequest()
@@ -80,6 +82,7 @@ func (c *Customer) checkDescribeProducers() {
 // offset.
 func (c *Customer) DeleteRecords() {
 	start := c.ends[0] - 1
+	// Tell the replication checker first that these records may now disappear.
 	c.Watch.Deleting(c.partition(0), start)
 	eventually(c, "delete records", c.leader(c.partition(0)), deleteRecordsRequest(c.partition(0), start), func(r *kmsg.DeleteRecordsResponse) error {
 		got := &r.Topics[0].Partitions[0]
@@ -105,6 +108,8 @@ func deleteRecordsRequest(p history.Partition, below record.Offset) *kmsg.Delete
 // another order. It waits for the reassignment to complete and elects the preferred leader.
 func (c *Customer) reassignLastPartition() {
 	last := len(c.assignment) - 1
+	// Take the replicas that a new partition would get, and remove that partition from the expected state
+	// again.
 	to := c.assignNextPartition()
 	c.assignment, c.ends, c.epochs = c.assignment[:last+1], c.ends[:last+1], c.epochs[:last+1]
 	c.assignment[last] = to
@@ -113,9 +118,9 @@ func (c *Customer) reassignLastPartition() {
 	c.electPreferredLeader()
 }
 
-// MoveInVain starts a reassignment that cannot complete, and cancels it. It moves partition
-// 0 to a node that is down, which must hold no replica of the topic. Every running node
-// must list the reassignment until it is cancelled.
+// MoveInVain starts a reassignment that cannot complete, and cancels it. It replaces the first replica of
+// partition 0 by a node that is down, which must hold no replica of the topic. Every running node must
+// list the reassignment until it is cancelled.
 func (c *Customer) MoveInVain(down metadata.NodeID) {
 	first := c.assignment[0][0]
 	to := slices.Concat([]int32{int32(down)}, c.assignment[0][1:])
@@ -203,7 +208,8 @@ func (c *Customer) Commit() {
 	c.awaitCommitted(0, int64(c.ends[0]))
 }
 
-// awaitCommitted waits until OffsetFetch returns the given offset for partition i.
+// awaitCommitted waits until OffsetFetch returns the given offset for partition i. An offset of -1 means
+// that none is committed.
 func (c *Customer) awaitCommitted(i int32, offset int64) {
 	req := client.FetchOffset(c.group(), c.partition(int(i)))
 	eventually(c, "fetch a committed offset", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
@@ -223,6 +229,7 @@ func (c *Customer) awaitAllCommitted() {
 	group.Group, group.MemberEpoch = c.group(), -1
 	req.Groups = append(req.Groups, group)
 	eventually(c, "fetch all committed offsets", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
+		// Older versions list the topics directly, and newer ones by group.
 		errorCode, got := r.ErrorCode, []int64(nil)
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {

@@ -15,6 +15,7 @@ func (c *Customer) WriteWith(kind kmsg.ConfigResourceType, key, value string, re
 	if kind == kmsg.ConfigResourceTypeTopic {
 		name, source = c.Topic.Name, kmsg.ConfigSourceDynamicTopicConfig
 	}
+	// The callback runs twice: with the value after it is set, and with "" after it is deleted.
 	c.configureAs(kind, name, key, value, func(value string) {
 		for _, n := range c.Nodes {
 			c.awaitConfig(n, kind, name, key, value, source)
@@ -27,6 +28,8 @@ func (c *Customer) WriteWith(kind kmsg.ConfigResourceType, key, value string, re
 		}
 		eventually(c, what, leader, req, func(r *kmsg.ProduceResponse) error {
 			got := &r.Topics[0].Partitions[0]
+			// The response must have a log append time exactly when the setting selects that timestamp
+			// type.
 			if got.ErrorCode == 0 && (got.LogAppendTime >= 0) != (value == "LogAppendTime") {
 				return fmt.Errorf("the log append time is %d", got.LogAppendTime)
 			}

@@ -12,8 +12,8 @@ import (
 
 // This file has the probes that check how an otherwise idle partition responds to new activity.
 
-// WakeConsumer parks a fetch at the end of the first partition, on the consumer's
-// connections, and appends a batch. The append alone must complete the fetch.
+// WakeConsumer leaves a fetch waiting at the end of the first partition, on the consumer's connections,
+// and appends a batch. The append alone must complete the fetch.
 func (c *Customer) WakeConsumer(consumer *client.Cluster) {
 	p, woken := c.partition(0), false
 	req := c.fetchRequest(p, c.ends[0])
@@ -28,7 +28,8 @@ func (c *Customer) WakeConsumer(consumer *client.Cluster) {
 	}
 }
 
-// BeginWrite sends the first batch of the next Write without waiting for the response.
+// BeginWrite sends the first batch of the next Write without waiting for the response. The producer is
+// idempotent, so Write can send the same batch again.
 func (c *Customer) BeginWrite() {
 	c.leader(c.partition(0))(c.produceRequest(c.partition(0), c.ends[0]), func(kmsg.Response, error) {})
 }

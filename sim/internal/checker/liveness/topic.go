@@ -66,8 +66,8 @@ func (c *Customer) Touch() {
 	c.Close()
 }
 
-// SeePlaced waits until every node reports the expected replicas for each partition, all of
-// them in sync and the first as the leader.
+// SeePlaced waits until every node reports the expected replicas for each partition, all of them in sync
+// and the first as the leader. It stores the reported leader epochs in c.epochs.
 func (c *Customer) SeePlaced() {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = 100
@@ -89,7 +89,8 @@ func (c *Customer) SeePlaced() {
 	}
 }
 
-// Close deletes the topic and waits until no node knows it.
+// Close deletes the topic and waits until no node knows it. It first leaves a fetch waiting on the topic,
+// which the deletion must complete.
 func (c *Customer) Close() {
 	name := c.Topic.Name
 	if len(c.ends) > 0 {
@@ -129,13 +130,14 @@ func (c *Customer) Write() {
 	}
 }
 
-// renewProducer appends to partition 0, whose state for the probe's producer may have
-// expired.
+// renewProducer appends a batch to partition 0, so that the partition has state for the probe's producer
+// even if the earlier state has expired.
 func (c *Customer) renewProducer() {
 	c.appendTo(0)
 	c.ends[0] += batchRecords
 }
 
+// appendTo appends the next batch to partition i. The caller must advance c.ends[i].
 func (c *Customer) appendTo(i int) {
 	eventually(c, "append to "+c.partition(i).String(), c.leader(c.partition(i)), c.produceRequest(c.partition(i), c.ends[i]), func(r *kmsg.ProduceResponse) error {
 		return errorFor(r.Topics[0].Partitions[0].ErrorCode)
@@ -160,6 +162,8 @@ func (c *Customer) produceRequest(p history.Partition, at record.Offset) *kmsg.P
 	return req
 }
 
+// fetchRequest builds a consumer's fetch of one partition, without a session or a leader epoch. It waits
+// up to 100 ms for data.
 func (c *Customer) fetchRequest(p history.Partition, from record.Offset) *kmsg.FetchRequest {
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes, part.CurrentLeaderEpoch = p.Index, int64(from), 1<<20, -1

@@ -22,8 +22,9 @@ func newCompression(b base) compression {
 
 func (compression) Replied(*cluster.Machine, broker.Caller, wire.Response) {}
 
-// Stepping checks the batches of a completed append against the cluster's compression.type. It
-// runs before the node handles the result, because the node then releases their memory.
+// Stepping checks the batches of a completed append against the cluster's compression.type. It runs
+// before the node handles the result, because the node then releases their memory. It skips a follower's
+// appends, and runs that keep the producer's codec (Compression is 0).
 func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 	done, _ := ev.(broker.JobDone)
 	j, ok := done.Job.(job.Append)
@@ -35,6 +36,7 @@ func (c compression) Stepping(m *cluster.Machine, ev broker.Event) {
 	if !ok || metadata.IsInternal(topic.Name) || slices.ContainsFunc(topic.Configs, func(c metadata.Config) bool { return c.Name == "compression.type" }) {
 		return
 	}
+	// The same holds for a dynamic setting of all brokers or of this one.
 	for _, node := range []metadata.NodeID{metadata.EveryBroker, m.NodeID()} {
 		if _, overridden := m.Node.Image().BrokerConfig(node, "compression.type"); overridden {
 			return

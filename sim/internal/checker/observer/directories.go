@@ -29,6 +29,7 @@ func (c directories) ImageChanged(m *cluster.Machine) {
 		return
 	}
 	for _, other := range c.Machines {
+		// Skip a node that is down, or that still has the metadata of a quorum that was lost.
 		if other.Node == nil || c.Check.BeforeRecovery(other.Node.Image().Offset()) {
 			continue
 		}

@@ -33,6 +33,8 @@ type typedPointer struct {
 	typ     reflect.Type
 }
 
+// walk adds the lengths of the maps and slices in v to the counts. field names the struct field through
+// which v was reached, with "[]" for each level of elements.
 func (w *heapWalker) walk(field string, v reflect.Value) {
 	if !v.IsValid() || slices.ContainsFunc(skippedTypes, func(name string) bool { return strings.Contains(v.Type().String(), name) }) {
 		return
@@ -56,6 +58,7 @@ func (w *heapWalker) walk(field string, v reflect.Value) {
 		}
 	case reflect.Slice, reflect.Array:
 		nested := composite(v.Type().Elem())
+		// An array of plain values, such as an id, is not counted.
 		if nested || v.Kind() == reflect.Slice {
 			w.counts[field] += v.Len()
 		}

@@ -31,6 +31,8 @@ func (c *healthReports) Starting(_ *cluster.Machine, cfg *broker.Config) {
 	c.settleTime = cluster.SettleTime + max(7*time.Second, 10*cluster.Millis(cfg.Broker.Int("pawl.monitor.interval.ms")))
 }
 
+// Stepped checks the node's latest report (m.Monitor) if it is new, and the notifications that any node
+// has sent since the last check.
 func (c *healthReports) Stepped(m *cluster.Machine, _ broker.Event) {
 	if m.Monitor == nil || m.Monitor == c.checked[m.Index] {
 		return
@@ -56,7 +58,10 @@ func (c *healthReports) Stepped(m *cluster.Machine, _ broker.Event) {
 	c.notified = len(c.Notifications)
 }
 
-// settled updates unsettledAt, and reports whether settleTime has passed since then.
+// settled updates unsettledAt, and reports whether settleTime has passed since then. The cluster is
+// unsettled while a fault disturbs any node, while a node is not healthy, or while it has neither contact
+// with the controller nor a lease. It is also unsettled if the report s is partial, which means that the
+// feature level is too low for nodes to exchange reports.
 func (c *healthReports) settled(s *health.Status) bool {
 	now := c.Kernel.Now()
 	for _, m := range c.Machines {

@@ -41,6 +41,8 @@ func (c metrics) Stepped(m *cluster.Machine, ev broker.Event) {
 	}
 }
 
+// compare checks a sample of a node's telemetry against the counts in d, and against itself. A check that
+// a is at most b is written as equal(what, max(0, a-b), 0).
 func (c metrics) compare(m *cluster.Machine, d *delivered) {
 	equal := func(what string, got, want int64) {
 		if got != want {

@@ -14,8 +14,9 @@ type placement struct {
 	previous metadata.Image
 }
 
-// ImageChanged compares images that are at most two log entries apart. With three, a
-// cordon could have been lifted, used and set again.
+// ImageChanged compares each newest image with the previous one. A node that is cordoned in both must
+// have no new replica. Images more than two log entries apart are not compared: with three, a cordon
+// could have been lifted, used and set again.
 func (c *placement) ImageChanged(m *cluster.Machine) {
 	before, after := c.previous, m.Node.Image()
 	if after.Offset() <= before.Offset() {

@@ -47,6 +47,7 @@ func (c *reachability) heartbeatsArrived(node metadata.NodeID) bool {
 			until = min(until, other.PausedAt)
 		}
 	}
+	// The session timeout gets a tenth more for clock drift.
 	return healthy(m) && until.Sub(max(m.DisturbedUntil, c.termStart)) > cluster.Millis(c.Config.SessionMillis)*11/10+commit
 }
 

@@ -26,10 +26,14 @@ const (
 	maxSalvagePowerCuts = 3
 )
 
-// salvage checks `pawl recover logs` in runs whose partitions have one replica. It copies the
-// directory that one of the processes has started on, damages the copy, and salvages it with
-// power cuts. The expected records are those of a recovery of the undamaged copy, which has
-// every acknowledged one, as the run has checked.
+// salvage checks `pawl recover logs` in runs whose partitions have one replica. That command makes a
+// plan, which lists the offsets that are lost, and then applies it. The checker copies the directory that
+// one of the processes has started on, damages the copy, and salvages it with power cuts. The expected
+// records are those of a recovery of the undamaged copy, which has every acknowledged one, as the run has
+// checked.
+//
+// starts counts the restarts that could be sampled. files and node are the directory and the
+// configuration of the sampled one.
 type salvage struct {
 	base
 	rng    *rand.Rand
@@ -52,6 +56,8 @@ func (c *salvage) Starting(m *cluster.Machine, cfg *broker.Config) {
 	}
 }
 
+// Finish damages and salvages the sampled directory, and compares its logs with the undamaged ones. In a
+// run with a single node, that node must also start on the result.
 func (c *salvage) Finish(*history.History) {
 	if c.files == nil {
 		return
@@ -76,6 +82,7 @@ func (c *salvage) Finish(*history.History) {
 		return
 	}
 	c.Count("salvage")
+	// The journal was damaged, but the salvage found nothing wrong with it.
 	if damaged.journal && plan.Cause == nil {
 		return // the end of the journal is gone, which looks like a torn write
 	}
@@ -90,14 +97,17 @@ func (c *salvage) Finish(*history.History) {
 	}
 }
 
-// salvageWithPowerCuts acts as an operator who repeats the command until it succeeds. It returns
-// the plan that was committed.
+// salvageWithPowerCuts acts as an operator who repeats the command until it succeeds. It returns the plan
+// that was committed and the resulting disk. After a power cut, PlanSalvage returns either a new plan, or
+// one marked Interrupted, which completes the committed one and lists no logs.
 func (c *salvage) salvageWithPowerCuts(disk *simdisk.Disk) (committed *storage.Salvage, _ *simdisk.Disk, _ error) {
 	for cuts := c.rng.IntN(maxSalvagePowerCuts + 1); ; cuts-- {
 		plan, err := storage.PlanSalvage(disk, storage.DefaultConfig(), nil)
 		if err != nil {
 			return nil, nil, err
 		}
+		// Each salvage moves the files that it replaces to a new directory, Dir. Another name means that
+		// the previous attempt has completed.
 		if committed != nil && plan.Dir != committed.Dir {
 			return committed, disk, nil // only the last sync was interrupted
 		}
@@ -105,9 +115,12 @@ func (c *salvage) salvageWithPowerCuts(disk *simdisk.Disk) (committed *storage.S
 			committed = plan
 		}
 		if cuts > 0 {
+			// Cut the power at a random disk call. The range grows with the number of files, as the work
+			// does.
 			disk.SetFuse(c.rng.Int64N(int64(60+10*len(c.files))), c.rng.Uint64())
 		}
 		err = plan.Apply(storage.SalvageOptions{Accept: func(*storage.SalvagedLog) bool { return true }})
+		// Reboot even after a success, since its result must be durable. Repeat only after a power cut.
 		if disk = disk.Crash(c.rng); !errors.Is(err, simdisk.ErrCrashed) {
 			return committed, disk, err
 		}
@@ -115,7 +128,9 @@ func (c *salvage) salvageWithPowerCuts(disk *simdisk.Disk) (committed *storage.S
 	}
 }
 
-// compare checks one log's batches after the salvage against those before the damage.
+// compare checks one log's batches after the salvage (got) against those before the damage (want). l is
+// the log's entry in the plan. A batch that is missing must not be intact in the damaged files, and the
+// plan must list its offset as lost, or place it beyond a start or end that it calls unknown.
 func (c *salvage) compare(l *storage.SalvagedLog, want, got []record.Batch, damaged *damagedCopy) {
 	// After compaction, the salvage may serve either a segment or the one that replaced it.
 	// Compaction's output has a generation, the third part of the file name, of at least 1<<31.
@@ -185,6 +200,9 @@ type damagedCopy struct {
 
 func (d *damagedCopy) String() string { return strings.Join(d.changes, " and ") }
 
+// damageCopy returns a copy of a directory with one or two random changes. Each picks a non-empty file
+// outside the quorum's directory, and a position before the file's trailing zeros. Kinds of file and of
+// damage that are listed several times are more likely.
 func damageCopy(original simdisk.Contents, rng *rand.Rand) *damagedCopy {
 	d := &damagedCopy{files: maps.Clone(original)}
 	var unreadable []func()
@@ -212,6 +230,7 @@ func damageCopy(original simdisk.Contents, rng *rand.Rand) *damagedCopy {
 		case "zeroed":
 			clear(sector)
 		case "unreadable":
+			// Invert the bytes as well, so that hasIntact does not find a batch in this sector.
 			for i := range sector {
 				sector[i] = ^sector[i]
 			}

@@ -33,8 +33,8 @@ func (h *isolatedHost) Submit(j job.Job)                   { h.jobs = append(h.j
 func (*isolatedHost) Reply(broker.Caller, wire.Response)   {}
 func (*isolatedHost) Log(slog.Level, string, ...slog.Attr) {}
 
-// serveSalvaged starts a single node on a salvaged disk. It must lead every partition, with
-// the whole planned log below the high watermark.
+// serveSalvaged starts a single node on a salvaged disk. It must lead every partition, and each high
+// watermark must reach the log end that the salvage plan promised.
 func serveSalvaged(disk *simdisk.Disk, cfg broker.Config, wall record.Timestamp, plan *storage.Salvage) (err error) {
 	defer func() {
 		//pawl:allow recover this is a host, and it reports the panic as a violation
@@ -48,6 +48,8 @@ func serveSalvaged(disk *simdisk.Disk, cfg broker.Config, wall record.Timestamp,
 		err = errors.Join(errors.New("the node stops"), reason)
 	}})
 	ready := false
+	// Step the node until it is ready and has no disk job left. Run its jobs one at a time, and when
+	// there is none, advance the clock to its next timer.
 	for steps := 0; steps < maxStartSteps && err == nil && (!ready || len(h.jobs) > 0); steps++ {
 		if len(h.jobs) == 0 {
 			h.now = max(h.now, node.NextWake())

@@ -124,8 +124,9 @@ const minElapsedTenths = 9
 // earliestExpiry returns the first instant at which the coordinator may expire the member.
 func (t Told) earliestExpiry() clock.Instant { return t.Asked.Add(t.Lasts * minElapsedTenths / 10) }
 
-// Holds records that a member received an assignment of partitions, and checks it against
-// the other members' assignments.
+// Holds records that a member received an assignment of partitions in the response t, and checks it
+// against the other members' assignments. The member then has a claim to each partition until the
+// coordinator could have expired it.
 func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 	if !j.hasDefiniteMember(m.Group, t.Asked) {
 		j.resetGroup(m.Group)
@@ -134,6 +135,7 @@ func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 		j.Violate("generations are monotonic", "%s: %s went back from generation %d to %d", m.Group, m.ID, previous.Generation, t.Generation)
 	}
 	j.members[memberKey{m.Group, m.ID}] = t
+	// Without times, the entry keeps the generation but does not count as a definite member.
 	if m.Twin {
 		j.members[memberKey{m.Group, m.ID}] = Told{Generation: t.Generation} // it may already be fenced
 	}
@@ -143,6 +145,8 @@ func (j *Judge) Holds(m Member, t Told, partitions []int32) {
 	until := t.earliestExpiry()
 	for _, index := range partitions {
 		state := j.ownershipOf(m, index)
+		// A group that switches protocols has both generations and member epochs, so the numbers are not
+		// compared.
 		if !m.Mixed {
 			g := generationKey{partitionKey{m.Group, index}, t.Generation}
 			if other, ok := j.owners[g]; ok && other != m.ownerName() {
@@ -247,6 +251,8 @@ func (j *Judge) checkStaticInstance(m Member, t Told) {
 		}
 	}
 	for _, p := range all {
+		// p has fenced this id if p sent its first request after this id was first assigned. The
+		// violation is certain if this request was sent after p got its response.
 		if p.sent > current.received && t.Asked > p.received {
 			j.Violate("one member per static instance", "%s: %s received an assignment in generation %d after %s became %s", m.Group, m.ID, t.Generation, p.id, m.ownerName())
 		}
@@ -279,6 +285,8 @@ func (j *Judge) Replaces(m Member) {
 func (j *Judge) Commits(m Member, t Told, index int32, sent clock.Instant) {
 	j.Committed++
 	next := j.ownershipOf(m, index).last
+	// The latest assignment is certainly later than t if it was requested after t arrived, or if it has a
+	// higher generation in a group whose generations are comparable.
 	later := next.response.Asked > t.Heard || !m.Mixed && next.response.Generation > t.Generation
 	if next.id != m.ID && later && next.response.Heard < sent {
 		j.Violate("former owners cannot commit", "%s: partition %d: a commit by %s in generation %d was accepted after the partition was assigned to %s in generation %d", m.Group, index, m.ID, t.Generation, next.id, next.response.Generation)

@@ -16,18 +16,22 @@ import (
 // checker learns from the next recovery what the node has, and requires only that it is
 // a log that once existed. Every invariant about leaders and committed records still applies.
 
-// written is a batch that was submitted to some replica.
+// written is a batch that was submitted to some replica. durable is set once a replica has completed the
+// append or recovered the batch.
 type written struct {
 	entry
 	durable bool
 }
 
-// Altered records that a node's files were rolled back, truncated, removed or changed.
+// Altered records that a node's files were rolled back, truncated, removed or changed. The models of its
+// replicas no longer describe the disk (unknown), and the replicas may lack committed records
+// (incomplete).
 func (c *Checker) Altered(node int) {
 	n := c.nodes[node]
 	n.altered, n.lost = true, lostUnreported
 	c.Losses++
-	// No other node need know of a candidacy, so the node may vote again in its term.
+	// Forget the node's votes for itself. No other node need know of a candidacy, so the node may vote
+	// again in that term.
 	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool {
 		return candidate == v.Voter && metadata.NodeID(v.Node()) == n.id
 	})
@@ -50,8 +54,10 @@ func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition)
 		c.nodes[p.Leader-1].replica(storage.LogID{Topic: p.Topic, Partition: p.Index}).incomplete
 }
 
-// checkTruncation checks a truncation against what the follower itself knows to be committed. That
-// holds even where the leader has lost records.
+// checkTruncation checks a truncation to the offset from against what the follower itself knows to be
+// committed: the records between its log start and its high watermark. That holds even where the leader
+// has lost records. It is not checked while an earlier truncation is pending, or if the partition may
+// lose committed records (unclean elections or unsynced appends).
 func (c *Checker) checkTruncation(n *node, id storage.LogID, from record.Offset) {
 	l := n.replica(id)
 	if p := l.name(id); max(from, l.logStart) < l.highWatermark && len(l.truncations) == 0 && !c.uncleanAllowed[p] && !c.unsynced[p] {
@@ -59,7 +65,8 @@ func (c *Checker) checkTruncation(n *node, id storage.LogID, from record.Offset)
 	}
 }
 
-// remember records batches, so that relearn can identify them.
+// remember records batches by leader epoch and offset, so that relearn can identify them. A batch that
+// was only submitted does not replace a durable one.
 func (t *partitionModel) remember(entries []entry, durable bool) {
 	for _, e := range entries {
 		if at := (batchKey{e.epoch, e.base}); durable || !t.written[at].durable {
@@ -74,6 +81,8 @@ func (t *partitionModel) remember(entries []entry, durable bool) {
 func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 	t, l, start, end := c.partition(id), n.replica(id), view.Start(), view.End()
 	epochs := view.Epochs()
+	// batchAt returns the written batch that holds an offset. It takes the leader epoch from the
+	// recovered log. The batch must begin at the offset, unless the offset is the log start.
 	batchAt := func(offset record.Offset) (entry, bool) {
 		i, found := slices.BinarySearchFunc(epochs, offset, func(e storage.EpochStart, o record.Offset) int { return cmp.Compare(e.Start, o) })
 		if !found {
@@ -93,16 +102,21 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 	if len(epochs) > 0 {
 		l.era = t.eraOf(epochs[len(epochs)-1].Epoch)
 	}
+	// first is the base offset of the log's first batch, which may be below the log start.
 	first := start
 	if e, ok := batchAt(start); ok && start < end {
 		first = e.base
 	}
 	committed := t.eras[l.era].committed
+	// An empty log has no epoch, so it belongs to the newest era.
 	if start == end {
 		l.era = slices.Index(t.eras, t.newest())
 		committed = t.newest().committed
 	}
+	// Assume that the records before the log's first batch were the committed ones, and continue their
+	// chain hash.
 	g := logModel{start: first, origin: start, base: chainAt(committed, 0, first), compacted: c.model(id) != nil, relearned: start > 0}
+	// If start is inside a batch, that batch is committed[i-1]. Keep the chain hash before it.
 	if i, _ := find(committed, start); i > 1 {
 		g.beforeOrigin = committed[i-2].chain
 	}
@@ -116,6 +130,7 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 		g.entries = append(g.entries, e)
 	}
 	g.start = start
+	// Adopt the new model, and discard what was known about the old log.
 	l.log, l.unknown, l.unsure = g, false, true
 	l.truncations, l.deleting, l.committed, l.logStart, l.hashedAt = nil, false, 0, 0, -1
 	if start > 0 {

@@ -2,6 +2,21 @@
 // simulated run. It observes client responses, node state, disk jobs and the
 // results of recovery. Properties of the operation history are checked by
 // package linearizability.
+//
+// The checker keeps a model of each replica's log, built from the node's disk jobs, and a model of each
+// partition's committed records. These terms recur:
+//
+//   - The chain hash of a batch covers that batch and all before it. Logs are compared by it.
+//   - An era is a span of leader epochs between two unclean elections. Within an era, no committed record
+//     may be lost.
+//   - A node is altered if a fault has rolled back, truncated, removed or changed its files.
+//   - A job is in doubt if it failed but may still have changed the disk.
+//   - A topic is modelled if it has retention or compaction. Package cleanup then decides which of its
+//     records may be missing.
+//
+// Faults excuse some violations. Fields of Checker record them: Rotten (corruption on a running
+// machine), Dropped (pages lost by a failed sync), ReadErrors, Beyond (clock drift beyond the bound),
+// Damage (unrepairable partitions) and Gone (every copy destroyed).
 package replication
 
 import (
@@ -30,6 +45,7 @@ type Violation struct {
 // message without numbers and details.
 func (v *Violation) Class() string {
 	text := v.Text
+	// The details follow the first colon or semicolon. Assertions and panics keep their whole text.
 	if v.Check != "assertion" && v.Check != "no panic" {
 		if i := strings.IndexAny(text, ":;"); i >= 0 {
 			text = text[:i]
@@ -132,6 +148,7 @@ type batchID struct {
 	control  bool // a transaction marker
 }
 
+// identify returns the id that b has when it is stored at base.
 func identify(b record.Batch, base record.Offset) batchID {
 	return batchID{
 		next: base + record.Offset(b.LastOffsetDelta()) + 1, producer: b.ProducerID(), epoch: b.ProducerEpoch(),
@@ -155,7 +172,8 @@ func New(nodes int) *Checker {
 
 func (c *Checker) singleNode() bool { return len(c.nodes) == 1 }
 
-// Violate records a violation, unless one is already recorded.
+// Violate records a violation, unless one is already recorded or a mutation test has disabled the check
+// (see blind).
 func (c *Checker) Violate(check, format string, args ...any) {
 	if c.first == nil && !slices.Contains(blind, check) {
 		c.first = &Violation{check, fmt.Sprintf(format, args...), args}
@@ -200,6 +218,7 @@ func (c *Checker) hasCorruptBaseOffset(p history.Partition, base record.Offset, 
 	}
 	return slices.ContainsFunc(t.eras, func(e *era) bool {
 		return slices.ContainsFunc(e.committed, func(was entry) bool {
+			// An id depends on the base offset only through next, so move that by the difference.
 			shifted := was.id
 			shifted.next += base - was.base
 			return was.base != base && shifted == b
@@ -212,7 +231,8 @@ func (c *Checker) Acked(p history.Partition, base record.Offset, b record.Batch)
 	c.checkObserved("acknowledged", p, base, identify(b, base))
 }
 
-// checkCommitted checks that a batch that a client observed is committed.
+// checkCommitted checks that a batch that a client observed is committed, in the current era or an
+// earlier one. how is "served" or "acknowledged", for the message.
 func (c *Checker) checkCommitted(how string, p history.Partition, base record.Offset, b batchID) {
 	t := c.partitions[c.names[p]]
 	if t == nil {
@@ -233,8 +253,9 @@ func (c *Checker) checkCommitted(how string, p history.Partition, base record.Of
 	}
 }
 
-// checkObserved compares an observation of a batch with all others at its offset, and with
-// the committed records.
+// checkObserved compares an observation of a batch with all others at its offset, and with the committed
+// records. After an unclean election an offset may hold different batches over time, so only the second
+// comparison is made.
 func (c *Checker) checkObserved(how string, p history.Partition, base record.Offset, b batchID) {
 	l := c.clientLog(p)
 	if c.hadUncleanElection(p) {
@@ -331,6 +352,8 @@ func (c *Checker) Forgotten(p history.Partition, at record.Offset) bool {
 	return c.clientLog(p).rebuilt && at < c.deletable(p)
 }
 
+// checkSequences checks the batches that clients have observed of a partition: they do not overlap, and
+// each producer's sequence numbers increase without repeats.
 func (c *Checker) checkSequences(p history.Partition, l *clientLog) {
 	next, last := map[producer]record.Sequence{}, map[producer]record.Offset{}
 	end := record.Offset(0)
@@ -348,6 +371,9 @@ func (c *Checker) checkSequences(p history.Partition, l *clientLog) {
 		id := producer{b.producer, b.epoch}
 		want, known := next[id]
 		forgotten := known && c.Forgotten(p, last[id]-1)
+		// A sequence must not go back. It must not skip ahead either, but that can be judged only if no
+		// batch so far went unobserved. Both are excused if the brokers may have lost or expired the
+		// producer's state since its previous batch.
 		if !forgotten && (b.sequence < want || gapless && b.sequence != want) && !(known && c.producerMayHaveExpired(p, last[id]-1, base)) {
 			c.Violate("sequences are stored once, in order", "%s offset %d: producer %d epoch %d sequence %d, want %d (known %t)", p, base, id.id, id.epoch, b.sequence, want, known)
 		}

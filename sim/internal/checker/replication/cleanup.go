@@ -54,6 +54,8 @@ type Host struct {
 // Model returns the retention and compaction model of a partition, or nil if it has none.
 func (c *Checker) Model(p history.Partition) *cleanup.Log { return c.model(c.names[p]) }
 
+// model is Model for a log id. It creates the model on first use, and tells it whether the partition has
+// had an unclean election.
 func (c *Checker) model(id storage.LogID) *cleanup.Log {
 	if !c.modelled[id.Topic] {
 		return nil
@@ -66,8 +68,9 @@ func (c *Checker) model(id storage.LogID) *cleanup.Log {
 	return t.model
 }
 
-// producerMayHaveExpired reports whether a producer's batches at two offsets were appended
-// far enough apart, by a fast clock, for the leader to have forgotten it in between.
+// producerMayHaveExpired reports whether a producer's batches at two offsets were appended far enough
+// apart for the leader to have forgotten it in between. Nine tenths of the expiry time are enough,
+// because the leader's clock may run fast.
 func (c *Checker) producerMayHaveExpired(p history.Partition, earlier, later record.Offset) bool {
 	m, expiry := c.Model(p), c.Host.ProducerExpiryMillis
 	return m != nil && expiry > 0 && m.MillisBetween(earlier, later) >= expiry*9/10
@@ -86,8 +89,9 @@ func (c *Checker) misplaced(id storage.LogID, b record.Batch) bool {
 	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) && c.model(id).Misplaced(b)
 }
 
-// originals returns the batches of an append as their leaders wrote them. A follower may have
-// fetched compacted versions, in which case rewritten is true.
+// originals returns the batches of an append as their leaders wrote them. A follower may have fetched
+// compacted versions, in which case rewritten is true. It also verifies each fetched batch against the
+// model, and returns one that fails as it is.
 func (c *Checker) originals(n *node, j job.Append) (batches []record.Batch, rewritten bool) {
 	m := c.model(j.Log)
 	if m == nil || !j.Fetched {
@@ -113,9 +117,12 @@ func (c *Checker) originals(n *node, j job.Append) (batches []record.Batch, rewr
 // isData reports whether a batch is not a transaction marker.
 func isData(b record.Batch) bool { return !b.Control() }
 
-// appending records an append that a node has submitted.
+// appending checks an append that a node has submitted, and records it as in flight. A leader's batches,
+// which are those that were not fetched, also become originals in the cleanup model.
 func (c *Checker) appending(n *node, j job.Append) {
 	l := n.replica(j.Log)
+	// Once a disk's free space is below the reserve, a leader may append only transaction markers and
+	// records of internal topics.
 	if n.dirs[l.dir].full && !j.Fetched && l.topic != "" && !metadata.IsInternal(l.topic) && slices.ContainsFunc(j.Batches, isData) {
 		c.Violate("produce requests leave the disk reserve alone", "a full disk takes client data: %s on node %d", l.name(j.Log), n.id)
 	}
@@ -155,7 +162,7 @@ func (c *Checker) requireLevel(n *node, j job.Job) {
 	}
 }
 
-// expiring checks a new log start that no client has asked for.
+// expiring checks a new log start that no client has asked for, which retention must justify.
 func (c *Checker) expiring(n *node, j job.RaiseStart) {
 	m := c.model(j.Log)
 	if m == nil || j.Start <= m.Deletable {
@@ -172,7 +179,8 @@ func (c *Checker) expiring(n *node, j job.RaiseStart) {
 // reserveChangeBytes is the most that a workload adds to the disk reserve.
 const reserveChangeBytes = 2000
 
-// bytesFrom is the size of a log without the batches that its files show to be below an offset.
+// bytesFrom returns the size of a log from an offset on. For the segment that contains the offset, it
+// reads the file and subtracts the batches that end at or before the offset.
 func (c *Checker) bytesFrom(n *node, id storage.LogID, view storage.View, offset record.Offset) (size int64) {
 	files := view.Files()
 	for i, s := range slices.Collect(view.Segments()) {
@@ -189,7 +197,8 @@ func (c *Checker) bytesFrom(n *node, id storage.LogID, view storage.View, offset
 	return size
 }
 
-// compacting checks a step of compaction.
+// compacting checks that a Compact or Swap job belongs to a compacted topic. A Compact job with a plan
+// begins a new compaction pass, which is recorded in the model.
 func (c *Checker) compacting(n *node, id storage.LogID, j job.Job) {
 	c.requireLevel(n, j)
 	m, config := c.model(id), c.Host.TopicConfig(n.index(), id.Topic)
@@ -204,8 +213,9 @@ func (c *Checker) compacting(n *node, id storage.LogID, j job.Job) {
 	}
 }
 
-// audit reads a replica's segment files and checks them against the model. It
-// returns nil if there is no model or the files cannot be checked.
+// audit reads a replica's segment files and checks them against the model. It returns nil if there is no
+// model or the files cannot be checked. In the second case it sets the model's Unobserved flag, because
+// the model may have missed a removal.
 func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *cleanup.Replica {
 	m, l := c.model(id), n.replica(id)
 	if m == nil {
@@ -218,7 +228,9 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *cleanup.R
 		for size > 0 {
 			b, rest, err := record.Cut(data)
 			if err != nil {
-				// A later job may have run already, and faults destroy bytes.
+				// The file does not hold what the view says. That is excused if a pending truncation,
+				// start change or deletion may already have changed it, or if a fault may have destroyed
+				// its bytes.
 				if m.Unobserved = true; len(l.truncations)+len(l.log.pendingStarts) == 0 && !l.deleting && !n.dirs[l.dir].unsynced && !c.Rotten && !n.altered {
 					c.Violate(cleanup.CheckUnchanged, "a segment is corrupt: %s on node %d: %v", name, n.id, err)
 				}
@@ -239,7 +251,8 @@ func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *cleanup.R
 	return replica
 }
 
-// swapped checks a log in which compaction or a split has replaced segments.
+// swapped checks a log in which a compaction, a split or a repair has replaced segments. Its start and
+// end offsets must be unchanged, and its files must match the model.
 func (c *Checker) swapped(n *node, id storage.LogID, view storage.View) {
 	if l := n.replica(id); view.Start() != l.log.start || view.End() != l.log.end() {
 		c.Violate("compaction keeps the offsets of a log", "%s on node %d: [%d, %d) became [%d, %d)", l.name(id), n.id, l.log.start, l.log.end(), view.Start(), view.End())
@@ -258,6 +271,7 @@ func (c *Checker) PendingCleanup(node int, id storage.LogID, leads bool) string 
 	switch {
 	case replica == nil || !config.Compact:
 		return ""
+	// Without max.compaction.lag.ms, compaction only has to keep the dirty ratio low.
 	case config.MaxCompactionLagMillis == math.MaxInt64:
 		return cleanup.PendingByRatio(view, config)
 	}

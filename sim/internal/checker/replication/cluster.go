@@ -61,6 +61,8 @@ func (c *Checker) checkLogMatching(n *node, id storage.LogID, l *replicaState, f
 	t.remember(l.log.entries[min(first, len(l.log.entries)):], true)
 	for _, e := range l.log.entries[min(first, len(l.log.entries)):] {
 		at := batchKey{e.epoch, e.base}
+		// A node with an unreported data loss is exempt, unless its files were altered: relearn has then
+		// rebuilt its model from what it really has.
 		if chain, ok := t.chains[at]; ok && chain != e.chain && (n.lost == intact || n.altered) {
 			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", l.name(id), n.id, e.base, e.epoch)
 		}
@@ -69,8 +71,11 @@ func (c *Checker) checkLogMatching(n *node, id storage.LogID, l *replicaState, f
 }
 
 // checkProducerState checks that replicas with the same log and the same origin have the same producer
-// state.
+// state. The origin is the offset at which a log was last empty, so the replica knows no producer from
+// before it. hash is the hash of the replica's producer state at the offset end.
 func (c *Checker) checkProducerState(n *node, l *replicaState, id storage.LogID, end record.Offset, hash uint64) {
+	// Skip a log that is empty or that the model does not describe at this moment. The states are also
+	// not comparable if the log was relearned from altered files, or if producers expire.
 	if len(l.truncations) > 0 || l.log.end() != end || end == 0 || l.log.relearned || c.Host.ProducerExpiryMillis > 0 {
 		return
 	}
@@ -94,11 +99,14 @@ func (c *Checker) advanceCommitted(n *node, l *replicaState, id storage.LogID, p
 		return
 	}
 	if at >= t.highWatermark {
+		// The replica has all committed records, so any earlier loss is made up.
 		l.tailLost, l.incomplete = false, false
 	}
 	if at <= t.highWatermark {
 		return
 	}
+	// This is the first replica with so high a watermark. Its batches up to there become committed. They
+	// must all be in its model, which holds only completed appends.
 	i, ok := find(l.log.entries, t.highWatermark)
 	for ; ok && i < len(l.log.entries) && l.log.entries[i].id.next <= at; i++ {
 		t.committed = append(t.committed, l.log.entries[i])
@@ -129,15 +137,16 @@ func (c *Checker) checkNewLeader(n *node, l *replicaState, id storage.LogID, p h
 	if !t.eras[i].begun {
 		c.beginEra(t, i, l, p)
 	}
+	// A leader follows the history of its own epoch, and will not truncate in it.
 	l.enterEra(t, l.epoch, l.log.end(), false)
 	if at := t.eras[i].committedBefore(l.epoch); !l.hasCommitted(t.eras[i], at) {
 		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, n.id, l.epoch, l.log.end(), at)
 	}
 }
 
-// hasCommitted reports whether a replica has all committed records below an offset, except those
-// it has deleted. The offset may be inside a batch, if it is a high watermark that came
-// from a log start offset.
+// hasCommitted reports whether a replica has all of an era's committed records below an offset, except
+// those it has deleted. The offset may be inside a batch, if it is a high watermark that came from a log
+// start offset. It is then rounded down, because chain hashes exist only between batches.
 func (l *replicaState) hasCommitted(t *era, at record.Offset) bool {
 	if i := sort.Search(len(t.committed), func(i int) bool { return t.committed[i].id.next >= at }); i < len(t.committed) && t.committed[i].id.next > at {
 		at = t.committed[i].base
@@ -167,6 +176,9 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 			if n.altered && slices.Contains(part.Restarted, member) {
 				continue // it must not be elected, which checkNewLeader verifies
 			}
+			// A member is exempt while the controller cannot know that it lost data or the unsynced tail
+			// of this log, and while its model describes a log in another directory than the assigned
+			// one.
 			if n.lost == intact && c.modelApplies(n, part) && !(n.tailLost && n.replica(id).tailLost) && !n.replica(id).hasCommitted(t, t.highWatermark) {
 				c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
 					p, member, n.replica(id).log.end(), t.highWatermark, part)
@@ -186,6 +198,7 @@ func (c *Checker) truncated(n *node, id storage.LogID, end record.Offset, epoch 
 	l.enterEra(c.partition(id), epoch, end, true)
 	c.checkDroppedTail(n, id, end, epoch)
 	l.log.truncate(end)
+	// The saved hash of the producer state is for an offset that no longer exists.
 	if l.hashedAt > end {
 		l.hashedAt = -1
 	}
@@ -202,6 +215,9 @@ func (c *Checker) checkDroppedTail(n *node, id storage.LogID, end record.Offset,
 		if e.id.next <= end || e.id.next > committed {
 			continue
 		}
+		// The dropped batch matters only if it is the committed one, and not a divergent one at the same
+		// offset. A corrupt log may be dropped, and so may that of a node with an unreported data loss,
+		// unless its model was rebuilt from altered files.
 		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && (n.lost == intact || n.altered) && !l.damaged {
 			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d", l.name(id), n.id, end, epoch, committed)
 			break
@@ -212,8 +228,8 @@ func (c *Checker) checkDroppedTail(n *node, id storage.LogID, end record.Offset,
 // Newest returns the newest metadata image that any node has had.
 func (c *Checker) Newest() metadata.Image { return c.newest }
 
-// Image checks a node's metadata image, and reports whether its offset has changed since
-// the last call.
+// Image checks a node's metadata image, and reports whether its offset has changed since the last call.
+// If no node has had so new an image, it also checks the changes since the previous newest one.
 func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 	n := c.nodes[node]
 	at := m.Offset()
@@ -224,6 +240,7 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 		c.Violate("metadata offset is monotonic", "node %d: from offset %d to %d", n.id, n.image, at)
 	}
 	n.image = at
+	// Offsets up to lostOffset may be used again after the loss of a quorum; see QuorumLost.
 	if hash, ok := c.hashes[at]; ok && hash != m.Hash() && at > c.lostOffset {
 		c.Violate("nodes agree on metadata", "node %d at offset %d: %#x, another has %#x", n.id, at, m.Hash(), hash)
 	}
@@ -280,8 +297,9 @@ func (c *Checker) partitionsToCheck(m metadata.Image) iter.Seq2[history.Partitio
 	}
 }
 
-// checkFencing checks that no broker was fenced although the controller received its
-// heartbeats in time, unless it is shutting down.
+// checkFencing checks that no broker was fenced although the controller received its heartbeats in time
+// (c.Heard). It looks at brokers that were active in the image before and are fenced in m, and exempts
+// those that have registered again or are shutting down.
 func (c *Checker) checkFencing(before, m metadata.Image) {
 	for b := range m.Brokers() {
 		old, ok := before.Broker(b.Node)
@@ -351,15 +369,18 @@ func (c *Checker) checkTransition(name history.Partition, old, p *metadata.Parti
 	case p.LeaderEpoch == old.LeaderEpoch && p.Leader != old.Leader:
 		c.Violate("a leader change bumps the epoch", "%s: from %v to %v", name, old, p)
 	}
-	// A node may apply several changes at once, of which only the last is seen here, so the
-	// reassignment checks require consecutive partition epochs. A replica in both Adding
-	// and Removing was abandoned, and its removal completes nothing. If a replica in Adding
-	// is gone, the reassignment was cancelled.
+	// A node may apply several changes at once, of which only the last is seen here, so the reassignment
+	// checks require consecutive partition epochs. First, a replica that is new must be in Adding or in
+	// the ISR.
 	for _, n := range p.Replicas {
 		if contains := func(list []metadata.NodeID) bool { return slices.Contains(list, n) }; p.Epoch == old.Epoch+1 && !contains(old.Replicas) && !contains(p.Adding) && !contains(p.ISR) {
 			c.Violate("a new replica is being added or in the ISR", "%s: from %v to %v", name, old, p)
 		}
 	}
+	// Second, a reassignment may complete only when all its target replicas are in the ISR. moves says
+	// that the old state had a real reassignment: a replica in both Adding and Removing was abandoned,
+	// and does not count. ended says that it has completed and was not cancelled: nothing is in progress,
+	// the added replicas are present, and the removed ones are gone.
 	moves, ended := false, p.Epoch == old.Epoch+1 && len(p.Adding)+len(p.Removing) == 0
 	for _, n := range slices.Concat(old.Adding, old.Removing) {
 		adds, removes := slices.Contains(old.Adding, n), slices.Contains(old.Removing, n)
@@ -372,8 +393,9 @@ func (c *Checker) checkTransition(name history.Partition, old, p *metadata.Parti
 	}
 }
 
-// checkISRShrink checks that no active replica leaves the ISR while there are no faults.
-// That would mean that its replication has stalled.
+// checkISRShrink checks that no active replica leaves the ISR while there are no faults (c.Peace). That
+// would mean that its replication has stalled. Leader changes are exempt, and so are runs with corruption
+// or read errors, which a replica may notice at any later time.
 func (c *Checker) checkISRShrink(name history.Partition, old, p *metadata.Partition) {
 	if p.LeaderEpoch != old.LeaderEpoch || c.Peace == nil || !c.Peace() || c.Rotten || c.ReadErrors {
 		return

@@ -7,7 +7,7 @@ import (
 )
 
 // checkDelayedFetches checks a node's delayed client fetches. A fetch may wait only if it has less than
-// MinBytes and more data could still fit in its response.
+// MinBytes (available) and more data could still fit in its response (canGrow).
 func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 	t.Waits(func(w partition.Wait) {
 		available, canGrow := int64(0), false
@@ -15,6 +15,7 @@ func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 		// status.
 		for _, a := range w.For {
 			g := &a.Glance
+			// The node must have the replica and lead it, unless a follower may serve this fetch.
 			if !a.Here || g.Leader != n.id && !w.Follower {
 				c.Violate("a fetch does not wait with an error", "node %d does not lead one of %d partitions", n.id, len(w.For))
 				return
@@ -23,6 +24,8 @@ func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 			if w.ReadCommitted {
 				end = g.LastStable
 			}
+			// The partition has nothing to return yet: the fetch is at its end, or the node is a new
+			// leader whose high watermark does not yet cover the earlier epochs.
 			if a.Offset >= end || g.Leader == n.id && !g.Settled {
 				canGrow = true
 				continue
@@ -35,6 +38,7 @@ func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 				continue
 			}
 			if !hot {
+				// The records exist on disk, so the fetch should be reading them and not waiting.
 				c.Violate("fetch waits only for missing data", "%s-%d on node %d has to be read from %d", g.Topic, g.Log.Partition, n.id, a.Offset)
 				return
 			}
@@ -43,6 +47,7 @@ func (c *Checker) checkDelayedFetches(n *node, t *partition.Table) {
 			if available > 0 && r.Len > limit {
 				r.Len = 0
 			}
+			// If the limits cut nothing off, a further batch of this partition might fit too.
 			available, canGrow = available+r.Len, canGrow || r.Len == all.Len
 		}
 		if available >= w.MinBytes || !canGrow {

@@ -63,6 +63,9 @@ func (c *Checker) checkElectableStarts(id storage.LogID, p history.Partition) {
 	}
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		n := c.nodes[member-1]
+		// A member is exempt if its model describes a log in another directory, if it has lost data that
+		// the controller does not know of yet, if it restarted with altered files and so must not be
+		// elected, or if its log is corrupt.
 		if l := n.replica(id); c.modelApplies(n, part) && n.lost == intact && !(n.altered && slices.Contains(part.Restarted, member)) && !l.damaged && l.log.start < start && c.Damage[p] == "" {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, l.log.start, start, part)

@@ -29,7 +29,8 @@ type logInDir struct {
 // maxDirs is the most directories that a simulated node has.
 const maxDirs = 4
 
-// modelledLog returns the log whose model a job changes or is checked against.
+// modelledLog returns the log whose model a job changes or is checked against, or false if there is none.
+// CopyIn and Import have none, because they write the copy of a move.
 func modelledLog(j job.Job) (storage.LogID, bool) {
 	switch j := j.(type) {
 	case job.Append:
@@ -42,8 +43,9 @@ func modelledLog(j job.Job) (storage.LogID, bool) {
 	return job.DropsSegments(j)
 }
 
-// followSubmission tracks which directory holds a replica when a job is submitted there. It
-// reports whether the job applies to the modelled log, and not to a copy in another directory.
+// followSubmission tracks which directory holds a replica when a job is submitted there, and counts the
+// job as outstanding. It returns false if the job is for a log of the partition in another directory,
+// which the caller must then ignore.
 func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
 	id, ok := modelledLog(j)
 	if !ok {
@@ -52,15 +54,19 @@ func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
 	l := n.replica(id)
 	switch j.(type) {
 	case job.Delete:
+		// Deleting the source completes a move, if the node's metadata assigns the replica to the
+		// directory of the imported copy. The model then follows that copy.
 		if l.imported != nil && dir == l.dir {
 			if to, ok := c.Host.AssignedDir(n.index(), c.Host.Image(n.index()), id); ok && to == l.imported.dir && c.hosts(n, id) {
 				l = c.relocate(n, id, to)
 			}
 		}
+		// Deleting the copy abandons the move.
 		if l.imported != nil && l.imported.dir == dir {
 			l.imported = nil
 		}
 	case job.Append, job.Truncate, job.Reset, job.RaiseStart:
+		// Only an open replica gets these jobs, so the replica is now in dir.
 		l = c.relocate(n, id, dir)
 	}
 	if dir != l.dir {
@@ -77,8 +83,9 @@ func (c *Checker) hosts(n *node, id storage.LogID) bool {
 	return ok && slices.Contains(p.Replicas, n.id)
 }
 
-// followResult updates the counts of outstanding jobs with a job's result, and notes a completed
-// import. It reports whether the job applied to the modelled log.
+// followResult updates the counts of outstanding jobs with a job's result, and notes a completed import,
+// which is the last step of copying a log to another directory. It returns false if the job was for a log
+// outside the replica's directory, which the caller must then ignore.
 func (c *Checker) followResult(n *node, r *job.Result) bool {
 	if j, ok := r.Job.(job.Import); ok && r.Err == nil {
 		n.replica(j.Log).imported = &importedLog{r.Dir, r.View}
@@ -116,6 +123,8 @@ func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState
 		return l
 	case l.imported != nil && l.imported.dir == dir:
 		view := l.imported.view
+		// The move has completed. The old log must have no outstanding job, and the copy must have its
+		// offsets, unless altered files have made the model unknown.
 		if l.dir, l.imported = dir, nil; l.outstanding > 0 || !l.unknown && (view.Start() != l.log.start || view.End() != l.log.end()) {
 			c.Violate(checkMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",
 				l.name(id), n.id, l.log.start, l.log.end(), l.outstanding, view.Start(), view.End())
@@ -125,12 +134,15 @@ func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState
 		c.compareFiles(n, id, view, checkMove)
 		return l
 	}
+	// Start a new model. The results of the old log's outstanding jobs must not be applied to it.
 	n.unmodelled[logInDir{l.dir, id}] += l.outstanding
 	l = &replicaState{topic: l.topic, damageEpoch: -1, dir: dir, incomplete: l.incomplete, tailLost: l.tailLost}
 	n.replicas[id] = l
 	if rec := n.copies[logInDir{dir, id}]; rec != nil {
 		assert.Reached("checker: a log is opened in another directory after a restart")
 		mark, _ := rec.SalvageMark()
+		// The model is unknown until it is rebuilt from what recovery found. That is possible if the log
+		// is intact, only lacks bytes that a repair can restore, or is a salvaged prefix.
 		if l.unknown = true; rec.Damage == nil || rec.Incomplete || mark.Prefix {
 			c.relearn(n, id, rec.View)
 			c.checkLogMatching(n, id, l, 0)
@@ -141,8 +153,9 @@ func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState
 
 const checkMove = "a move keeps the log"
 
-// modelApplies reports whether the model of a replica describes the log that the newest image
-// assigns to it. Otherwise the node has yet to open that log, or cannot.
+// modelApplies reports whether the model of a replica describes the log that the newest image assigns to
+// it. Otherwise the node has yet to open that log, or cannot. It is always true for a node that has only
+// ever had one directory, for which LogDirs is nil.
 func (c *Checker) modelApplies(n *node, p *metadata.Partition) bool {
 	if c.newest.LogDirs(n.id) == nil {
 		return true
@@ -177,8 +190,8 @@ func (c *Checker) readFile(n *node, id storage.LogID, name string) []byte {
 	return nil
 }
 
-// MayKeepCopy reports whether a node has found a log outside its replica's directory that is longer
-// than the log that it has opened.
+// MayKeepCopy reports whether a node may keep a log in dir although the replica is assigned to another
+// directory. It may if recovery found that log to be longer than the one that the node has opened.
 func (c *Checker) MayKeepCopy(node int, dir job.Dir, id storage.LogID) bool {
 	return c.nodes[node].longerCopies[logInDir{dir, id}]
 }

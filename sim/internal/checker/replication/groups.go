@@ -62,6 +62,7 @@ func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
 		return // the coordinator has not seen the leader change yet
 	}
 	inFlight, chain, ok := l.inFlightToEnd()
+	// The model can replay only a log of which it has every record from offset 0.
 	if !ok || l.log.start > 0 || l.log.origin > 0 {
 		// Compaction leaves the log start alone, and the entries hold the records it
 		// removed: a shard loaded from a compacted log must equal a replay of them all.
@@ -107,6 +108,7 @@ func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
 // replay returns the state hash for a log. It continues from the previous call if that
 // replayed a prefix of this log.
 func (r *groupReplays) replay(log []entry, chain uint64) uint64 {
+	// Find the end of the prefix that the shard has replayed. Without one, start with a new shard.
 	i := len(log)
 	for i > 0 && log[i-1].chain != r.at {
 		i--

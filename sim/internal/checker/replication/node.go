@@ -41,8 +41,9 @@ type node struct {
 
 	dirs     [maxDirs]dirState
 	usedDirs int // how many of them were ever recovered
-	// unmodelled counts the outstanding jobs of logs that no model describes. copies has all
-	// logs as the running process has recovered them, until it deletes them.
+	// A node may have logs of one partition in several directories, but only the one in the replica's
+	// directory has a model. unmodelled counts the outstanding jobs of the others. copies has the logs of
+	// all directories as the running process has recovered them, until it deletes them.
 	unmodelled   map[logInDir]int
 	copies       map[logInDir]*storage.RecoveredLog
 	longerCopies map[logInDir]bool // see MayKeepCopy
@@ -57,8 +58,9 @@ const (
 	lostWhileRunning      // becomes lostUnreported when the running process exits
 )
 
-// replicaState is what the checker has observed of one replica: its state in the running
-// process, and what must survive into the next one.
+// replicaState is what the checker has observed of one replica: its state in the running process, and
+// what must survive into the next one. The offsets, the epoch, leads and damaged (the log is corrupt) are
+// those of the replica's last checked status. hashedAt is -1 if the hash in producers is no longer valid.
 type replicaState struct {
 	topic string
 	log   logModel
@@ -101,6 +103,7 @@ type truncation struct {
 // index is the node's position in Checker.nodes.
 func (n *node) index() int { return int(n.id) - 1 }
 
+// replica returns the state of the node's replica of a log, and creates it if there is none.
 func (n *node) replica(id storage.LogID) *replicaState {
 	l := n.replicas[id]
 	if l == nil {
@@ -115,8 +118,8 @@ func (l *replicaState) name(id storage.LogID) history.Partition {
 	return history.Partition{Topic: l.topic, Index: id.Partition}
 }
 
-// Step runs the cheap checks after an event, on those of a node's partitions that have
-// changed.
+// Step runs the cheap checks after an event, on those of a node's partitions that have changed. It finds
+// them by comparing each status with the one at the same position in the previous call.
 func (c *Checker) Step(node int, t *partition.Table) {
 	n, i := c.nodes[node], 0
 	t.Glances(func(g partition.Glance) {
@@ -172,9 +175,11 @@ func (c *Checker) Table(node int, t *partition.Table) {
 	c.checkDelayedFetches(n, t)
 }
 
-// checkReplica checks a replica's status against its previous one and the models.
+// checkReplica checks a replica's status against its previous one and the models, and then stores it as
+// the previous one.
 func (c *Checker) checkReplica(n *node, g partition.Glance) {
 	p := history.Partition{Topic: g.Topic, Index: g.Log.Partition}
+	// Get the replica's state. It follows the replica if that is now in another directory.
 	l := c.relocate(n, g.Log, g.Dir)
 	if !l.seenOpen {
 		l.seenOpen = true
@@ -188,6 +193,7 @@ func (c *Checker) checkReplica(n *node, g partition.Glance) {
 		l.foundDamage = ""
 	}
 	switch {
+	// Once a job has found corruption, the node must repair the log or take it out of service.
 	case g.Damage == nil && l.foundDamage != "":
 		c.Violate("corrupt logs are not served", "%s on node %d: %s", p, n.id, l.foundDamage)
 	case g.Damage != nil:
@@ -230,9 +236,12 @@ func (c *Checker) checkReplica(n *node, g partition.Glance) {
 	c.checkLastStable(n, g)
 }
 
-// observeHighWatermark records a replica's high watermark. Unless sameEpoch is set, it may
-// have advanced in the previous leader epoch.
+// observeHighWatermark records a replica's high watermark and, if it has advanced, checks the records
+// below it. Unless sameEpoch is set, it may have advanced in the previous leader epoch. An advance is
+// left for a later call while a truncation is pending, because the model still has the old log.
 func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Glance, p history.Partition, sameEpoch bool) {
+	// The node was elected uncleanly and replaced within one step. Its high watermark may come from that
+	// era, which the checker never saw begin, so it cannot be checked.
 	if t := c.partition(g.Log); !sameEpoch && t.electedBetween(n.id, l.era, t.eraOf(l.epoch)) {
 		assert.Reached("checker: unclean leader replaced before it was seen to lead")
 		l.highWatermark = g.HighWatermark
@@ -248,13 +257,16 @@ func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Gla
 	}
 }
 
-// damaged handles a node's report that a log is corrupt. That is a violation unless an injected
-// fault explains it: corrupted bytes (Rotten), altered files or read errors.
+// damaged handles a node's report that a log is corrupt. That is a violation unless an injected fault
+// explains it: corrupted bytes (Rotten), altered files or read errors. On a single node, real corruption
+// is unrepairable. In a cluster it counts as a data loss of this node, and sets Gone if no other replica
+// can replace it.
 func (c *Checker) damaged(n *node, p history.Partition, what string) {
 	c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, c.names[p])
 	if part, ok := c.newest.Partition(c.names[p].Topic, p.Index); ok {
 		n.replica(c.names[p]).damageEpoch = part.Epoch
 	}
+	// Only a transient read error explains the report, so no data is lost.
 	if !c.Rotten && !n.altered && c.ReadErrors {
 		return
 	}
@@ -269,9 +281,10 @@ func (c *Checker) damaged(n *node, p history.Partition, what string) {
 	}
 }
 
-// noIntactCandidate reports whether, when n loses a log, the partition has other ISR or ELR
-// members but none with an intact copy. Each has lost records or reported corruption,
-// possibly in an earlier process, and the metadata does not show it yet.
+// noIntactCandidate reports whether, when n loses a log, the partition has other ISR or ELR members but
+// none with an intact copy. Each has lost records or reported corruption, possibly in an earlier process,
+// and the metadata does not show it yet. It returns false if n is not an ISR or ELR member itself, or if
+// an unclean election can replace it.
 func (c *Checker) noIntactCandidate(n *node, id storage.LogID) bool {
 	part, ok := c.newest.Partition(id.Topic, id.Partition)
 	if c.uncleanAllowed[history.Partition{Topic: n.replica(id).topic, Index: id.Partition}] {
@@ -283,6 +296,8 @@ func (c *Checker) noIntactCandidate(n *node, id storage.LogID) bool {
 	others := 0
 	for _, member := range slices.Concat(part.ISR, part.ELR) {
 		o := c.nodes[member-1]
+		// Another member is intact if it has all committed records, is not corrupt now, and has not
+		// reported corruption in the current partition epoch.
 		if l := o.replica(id); o != n && l.hasCommitted(c.partition(id).newest(), c.partition(id).newest().highWatermark) && !l.damaged && l.damageEpoch != part.Epoch {
 			return false
 		}
@@ -293,12 +308,14 @@ func (c *Checker) noIntactCandidate(n *node, id storage.LogID) bool {
 	return others > 0
 }
 
-// Submitted must be called for each disk job that a node submits.
+// Submitted must be called for each disk job that a node submits. It checks that the job is allowed, and
+// records it as pending in the replica's model.
 func (c *Checker) Submitted(node int, j job.Job) {
 	dir, j := job.Unwrap(j)
 	if d, ok := j.(job.Delete); ok {
 		delete(c.nodes[node].copies, logInDir{dir, d.Log})
 	}
+	// Ignore a job for a log outside the replica's directory, such as the source of a finished move.
 	if !c.followSubmission(c.nodes[node], dir, j) {
 		return
 	}
@@ -329,12 +346,16 @@ func (c *Checker) Submitted(node int, j job.Job) {
 	}
 }
 
-// Done must be called with each job's result, before the node receives it.
+// Done must be called with each job's result, before the node receives it. It records any corruption that
+// the job has found, and applies the job to the replica's model.
 func (c *Checker) Done(node int, r job.Result) {
 	n := c.nodes[node]
+	// Ignore a job for a log outside the replica's directory.
 	if !c.followResult(n, &r) {
 		return
 	}
+	// Corruption that a job reports must take the log out of service or start a repair, which
+	// checkReplica verifies. The jobs with a case of their own are exempt from that.
 	switch r.Job.(type) {
 	case job.ReadBatches: // its move may have been cancelled
 	case job.Scrub: // it may leave a corrupt log in service
@@ -349,18 +370,21 @@ func (c *Checker) Done(node int, r job.Result) {
 	if r.Err != nil {
 		n.seen = n.seen[:0] // the failure may change its status, so check everything again
 	}
-	// A job is in doubt if it failed in a way that may still have changed the disk.
+	// A job is in doubt if it failed in a way that may still have changed the disk. The errors excluded
+	// here leave the log unchanged.
 	inDoubt := r.Err != nil && !errors.Is(r.Err, storage.ErrNoSpace) && !errors.Is(r.Err, storage.ErrNotNext) && !errors.Is(r.Err, storage.ErrUnread) && !errors.As(r.Err, new(*storage.DamageError))
 	switch j := r.Job.(type) {
 	case job.Append:
 		l := n.replica(j.Log)
 		var rewritten bool
 		j.Batches, rewritten = c.originals(n, j)
+		// The batches are readable but not synced. The final result follows later.
 		if r.Early {
 			l.log.markVisible(j.Batches)
 			return
 		}
 		if r.Err != nil {
+			// failed removes the batches from those in flight, and reports whether they were readable.
 			if l.log.failed(j.Batches, inDoubt) && !inDoubt {
 				c.Violate("appends visible to followers are not rejected", "%s on node %d: %v", l.topic, n.id, j)
 			}
@@ -378,6 +402,8 @@ func (c *Checker) Done(node int, r job.Result) {
 	case job.Space:
 		if r.Err == nil {
 			n.dirs[r.Dir].full = r.Space.Total > 0 && r.Space.Free < c.Host.ReserveBytes
+			// Below twice its reserve a node may expire parts of segments. A workload may have raised the
+			// reserve by up to reserveChangeBytes.
 			c.spaceWasLow = c.spaceWasLow || r.Space.Total > 0 && r.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
 		}
 	case job.Flush:
@@ -404,6 +430,7 @@ func (c *Checker) Done(node int, r job.Result) {
 			c.reset(n, j, epoch)
 		}
 	case job.RaiseStart:
+		// A start offset that is in doubt stays pending, because recovery may find it.
 		if l := n.replica(j.Log); !inDoubt {
 			l.log.pendingStarts = slices.DeleteFunc(l.log.pendingStarts, func(o record.Offset) bool { return o == j.Start })
 		}
@@ -471,6 +498,7 @@ func (c *Checker) Ended(node int) {
 	for _, l := range n.replicas { //pawl:unordered entries are independent
 		l.leads, l.damaged, l.leftDamaged, l.foundDamage = false, false, l.damaged, ""
 		l.outstanding, l.imported, l.seenOpen = 0, nil, false
+		// In a cluster these need to be monotonic only within one process.
 		if !c.singleNode() {
 			l.highWatermark, l.epoch = 0, 0
 		}
@@ -509,7 +537,8 @@ func (c *Checker) allowTailLoss(n *node, l *replicaState, end record.Offset) {
 	}
 }
 
-// Serves records that a node is serving, so the controller knows of its restart.
+// Serves records that a node is serving, so the controller knows of its restart. Its earlier losses no
+// longer excuse anything, unless it serves with metadata from before the recovery of a lost quorum.
 func (c *Checker) Serves(node int) {
 	n := c.nodes[node]
 	if n.tailLost = false; n.lost == lostUnreported && !c.BeforeRecovery(n.image) {
@@ -523,7 +552,8 @@ func (c *Checker) Recovered(node int, r *storage.Recovered, clean, stopping bool
 	c.DirRecovered(node, 0, r, clean, stopping)
 }
 
-// DirRecovered is Recovered for one of several disks.
+// DirRecovered is Recovered for one of several disks. It compares each recovered log with its model, and
+// then updates the model with what the pending jobs of the previous process turn out to have done.
 func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clean, stopping bool) {
 	n := c.nodes[node]
 	d := &n.dirs[dir]
@@ -541,6 +571,7 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 		if n.replicas[l.ID] == nil { // from a copy of an earlier disk
 			n.replica(l.ID).unknown, n.replica(l.ID).dir = n.altered, dir
 		}
+		// Remember every log, but check only those in their replica's directory.
 		if n.copies[logInDir{dir, l.ID}] = l; n.replica(l.ID).dir != dir {
 			continue
 		}
@@ -548,11 +579,14 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 		state.leftDamaged, state.wasTruncated = false, false
 		p := history.Partition{Topic: state.topic, Index: l.ID.Partition}
 		if l.Damage != nil {
+			// The loss precedes this process, so it counts as reported once this process serves.
 			if c.damaged(n, p, l.Damage.Error()); n.lost == lostWhileRunning {
 				n.lost = lostUnreported
 			}
 		}
-		// An incomplete log can be repaired, and a salvaged prefix continued.
+		// Skip the checks of a corrupt log, with two exceptions whose offsets are valid: an incomplete
+		// log, which a repair can restore, and the salvaged prefix of an altered log, which a follower
+		// can continue.
 		if mark, _ := l.SalvageMark(); l.Damage != nil && !l.Incomplete && !(mark.Prefix && state.unknown) {
 			if !l.Unread { // otherwise the next process may find all of it
 				state.log.truncate(end)
@@ -560,6 +594,7 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 			state.truncations = nil
 			continue
 		}
+		// The files were altered, so rebuild the model from the recovered log.
 		if state.unknown {
 			c.relearn(n, l.ID, l.View)
 			c.checkLogMatching(n, l.ID, state, 0)
@@ -581,6 +616,7 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 			c.startRaised(n, l.ID, l.View.Start())
 		}
 		c.audit(n, l.ID, l.View)
+		// If the log ends where the live producer state was last hashed, a replay must give that hash.
 		hash, err := partition.Replayed(l)
 		switch {
 		case err != nil:
@@ -590,6 +626,8 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 		}
 	}
 	c.checkMissingLogs(n, dir, r)
+	// The start is unclean if any directory of this process says so. An empty directory other than the
+	// first does not count.
 	n.uncleanStart = !n.recovering && n.uncleanStart || !r.Clean && (dir == 0 || !r.Missing)
 	d.unsynced, n.recovering = false, false
 	if clean && !r.Clean && !c.Rotten && !n.altered {
@@ -600,12 +638,14 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 	}
 }
 
-// reset checks a log that is emptied and restarts at a new offset.
+// reset checks a Reset job, which empties a log and restarts it at j.Start, and applies it to the model.
+// epoch is the leader epoch in which the job was submitted.
 func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
 	l := n.replica(j.Log)
 	if may := c.deletable(l.name(j.Log)); j.Start > may {
 		c.Violate("no unrequested deletion", "%s on node %d: reset to %d, but deletion was requested only below %d", l.name(j.Log), n.id, j.Start, may)
 	}
+	// A follower of a compacted log may have to discard committed records and copy them again.
 	if m := c.model(j.Log); m == nil || !m.MayNeedRecopy(l.log.end()) {
 		c.checkDroppedTail(n, j.Log, j.Start, epoch) // the leader has deleted the earlier records
 	}
@@ -613,6 +653,8 @@ func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
 	l.log, l.unknown = logModel{start: j.Start, origin: j.Start}, false
 	t := c.partition(j.Log)
 	l.era = t.eraOf(epoch)
+	// The empty log continues the committed records, so it takes their chain hash at the new start. If
+	// that is inside a batch, which is then committed[i-1], it also needs the hash before that batch.
 	l.log.base = chainAt(t.eras[l.era].committed, 0, j.Start)
 	if i, _ := find(t.eras[l.era].committed, j.Start); i > 1 {
 		l.log.beforeOrigin = t.eras[l.era].committed[i-2].chain
@@ -626,6 +668,8 @@ func (c *Checker) reset(n *node, j job.Reset, epoch record.LeaderEpoch) {
 func (c *Checker) applyPendingJobs(n *node, id storage.LogID, start, end record.Offset) {
 	l := n.replica(id)
 	for _, pending := range l.truncations {
+		// Judge the job by the log's state when it was submitted: a corrupt log may drop anything. The
+		// recovered end offset shows whether the job took effect.
 		l.damaged = pending.damaged
 		switch j := pending.job.(type) {
 		case job.Truncate:
@@ -651,7 +695,8 @@ func (l *replicaState) deleted() {
 	l.committed, l.hashedAt, l.deleting = 0, -1, false
 }
 
-// checkMissingLogs checks the logs that recovery did not find.
+// checkMissingLogs checks the modelled logs of a directory that recovery did not find, and clears their
+// models. On a single node it also checks that no partition with acknowledged records is missing.
 func (c *Checker) checkMissingLogs(n *node, dir job.Dir, r *storage.Recovered) {
 	found := map[storage.LogID]bool{}
 	for i := range r.Logs {
@@ -662,6 +707,8 @@ func (c *Checker) checkMissingLogs(n *node, dir job.Dir, r *storage.Recovered) {
 			continue
 		}
 		c.allowTailLoss(n, l, 0)
+		// A log that has held synced records may be missing only if it was being deleted, or if a fault
+		// has wiped, altered or corrupted the node's files.
 		if len(l.log.entries)+int(l.log.start) > 0 && !l.deleting && n.lost == intact && !l.unknown && !c.Rotten {
 			c.Violate("synced records survive a crash", "%s on node %d is gone; its end was %d", l.name(id), n.id, l.log.end())
 		}

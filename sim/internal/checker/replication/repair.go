@@ -20,6 +20,7 @@ func (c *Checker) repairDone(n *node, r job.Result) {
 			c.Violate("no spurious corruption", "node %d: %v: %v", n.id, j, r.Err)
 		}
 	case job.Patch:
+		// The job has overwritten corrupt bytes in place with those of another replica.
 		if r.Err == nil && r.Repair.CopiedBytes > 0 {
 			c.compareFiles(n, j.Log, r.View, checkRepair)
 		}
@@ -37,8 +38,9 @@ func (n *node) anyUnsynced() bool {
 	return slices.ContainsFunc(n.dirs[:n.usedDirs], func(d dirState) bool { return d.unsynced })
 }
 
-// compareFiles compares the valid batches in a log's files with those that were appended to it.
-// Logs that may be compacted are left to audit.
+// compareFiles compares the valid batches in a log's files with those that were appended to it, and
+// reports a difference under the name check. Logs that may be compacted are left to audit. It also skips
+// a log that the model may not describe, because a truncation is pending or its files were altered.
 func (c *Checker) compareFiles(n *node, id storage.LogID, view storage.View, check string) {
 	l := n.replica(id)
 	if c.model(id) != nil || len(l.truncations) > 0 || l.unknown {
@@ -53,7 +55,9 @@ func (c *Checker) compareFiles(n *node, id storage.LogID, view storage.View, che
 			data = rest
 			entries := l.log.entries
 			i := sort.Search(len(entries), func(i int) bool { return entries[i].base >= b.BaseOffset() })
-			// No CRC covers the base offset, so a batch with a damaged one equals some other entry.
+			// A batch is wrong if the model has a batch at its offset, it is not below the log start, and
+			// it equals none of the model's batches. Any of them may match, because no CRC covers the
+			// base offset: a batch with a corrupt one equals the entry at its true offset.
 			same := func(e entry) bool { return e.id == identify(b, e.base) }
 			if i < len(entries) && entries[i].base == b.BaseOffset() && b.BaseOffset() >= view.Start() && !slices.ContainsFunc(entries, same) {
 				c.Violate(check, "%s on node %d: offset %d in %s", l.name(id), n.id, b.BaseOffset(), name)

@@ -72,8 +72,9 @@ func (g *logModel) chain() uint64 {
 	return g.base
 }
 
-// beginsWithin reports whether the log is empty and was reset to an offset within e.
-// Only a gap batch can be appended from there.
+// beginsWithin reports whether the log is empty and was reset to an offset within e. Only a gap batch can
+// be appended from there. That is an empty batch that stands for records that compaction has removed, and
+// the model holds the original batch e in its place.
 func (g *logModel) beginsWithin(e entry) bool {
 	return g.compacted && len(g.entries) == 0 && e.base < g.origin && g.origin < e.id.next
 }
@@ -131,9 +132,9 @@ func (g *logModel) dropInFlight(n int) {
 	g.inFlight = g.inFlight[:copy(g.inFlight, g.inFlight[min(n, len(g.inFlight)):])]
 }
 
-// markVisible marks the newest in-flight copy of the last of batches as visible, with the
-// contiguous entries before it. Older in-flight entries at the same offsets belong to
-// appends that will be rejected.
+// markVisible records that an append has become readable before its sync. It finds the newest in-flight
+// entry that equals the last of batches, and marks it and the contiguous entries before it. Older
+// in-flight entries at the same offsets belong to appends that will be rejected.
 func (g *logModel) markVisible(batches []record.Batch) {
 	last := newEntry(batches[len(batches)-1])
 	i := len(g.inFlight) - 1
@@ -163,6 +164,7 @@ func (g *logModel) failed(batches []record.Batch, inDoubt bool) (visible bool) {
 // written moves the batches of a completed append into the log. It returns false if they
 // are not contiguous with it.
 func (g *logModel) written(batches []record.Batch) bool {
+	// Appends complete in order, so these batches are the oldest entries in flight.
 	done := slices.Clone(g.inFlight[:min(len(batches), len(g.inFlight))])
 	g.dropInFlight(len(batches))
 	for i, b := range batches {
@@ -214,11 +216,14 @@ func (g *logModel) recovered(start, end record.Offset) string {
 	if durable := g.end(); end < durable {
 		return fmt.Sprintf("the log ends at %d, %d was durable", end, durable)
 	}
+	// The log start must be unchanged, or one that a pending job was about to set.
 	raising := g.pendingStarts
 	g.pendingStarts = nil
 	if len(g.entries) > 0 && start != g.start && !slices.Contains(raising, start) {
 		return fmt.Sprintf("the log begins at %d, not at %d, nor at one of %v", start, g.start, raising)
 	}
+	// Add pending batches until the model reaches end. An empty model begins at the recovered start,
+	// unless that start came from a pending job, in which case the batches may begin earlier.
 	for g.end() < end || len(g.entries) == 0 && end > start {
 		at := g.end()
 		if len(g.entries) == 0 && !slices.Contains(raising, start) {
@@ -247,6 +252,7 @@ func (g *logModel) survives(start, end record.Offset) bool {
 	if start >= at && end > start {
 		return false // it has none of this log's records
 	}
+	// See whether the pending appends lead exactly to end.
 	for _, e := range slices.Concat(g.inDoubt, g.inFlight) {
 		if e.base == at && at < end {
 			at = e.id.next
@@ -261,8 +267,9 @@ func find(entries []entry, base record.Offset) (int, bool) {
 	return i, i < len(entries) && entries[i].base == base
 }
 
-// chainAt returns the chain hash of the records below at. That is base if at precedes the
-// end of the first entry, and otherwise 0 unless a batch ends at at.
+// chainAt returns the chain hash of the records below at. base is the chain hash before the first entry,
+// and is the result if there are no entries or at precedes the end of the first. Otherwise a batch must
+// end exactly at at, and the result is 0 if none does.
 func chainAt(entries []entry, base uint64, at record.Offset) uint64 {
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].id.next >= at })
 	switch {

@@ -76,10 +76,10 @@ func (t *partitionModel) newest() *era {
 	return t.eras[i]
 }
 
-// beginEra begins era i with the log l of its first leader. The era inherits the committed
-// records of the previous one as far as that log has them. Unless unclean election was
-// allowed or the replica was altered, only a power loss with no better candidate excuses
-// losing the rest.
+// beginEra begins era i with the log l of its first leader. The era inherits the committed records of the
+// previous one as far as that log has them. Losing the rest is allowed if the partition allows unclean
+// elections, or if the era began with the election of an altered replica. Otherwise it is a violation,
+// unless a power loss took the leader's unsynced tail and no better candidate existed.
 func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.Partition) {
 	e := t.eras[i]
 	previous := i - 1
@@ -94,6 +94,7 @@ func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.
 		e.committed = append(e.committed, old)
 		e.highWatermark = old.id.next
 	}
+	// The inherited records count as committed before the era's first epoch.
 	e.recordHighWatermark(e.firstEpoch - 1)
 	previousHighWatermark := t.eras[previous].highWatermark
 	if e.highWatermark == previousHighWatermark || c.uncleanAllowed[p] || e.ofAlteredCopy {
@@ -105,10 +106,12 @@ func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.
 	}
 }
 
-// enterEra moves a replica to the era of a leader epoch, once it leads or agrees with its
-// leader. It may have lost the committed records from end on. unsure means that it has
-// truncated its log, and may truncate again before a leader of the era tells it the high
-// watermark.
+// enterEra moves a replica to the era of a leader epoch, once it leads or agrees with its leader. The new
+// era may lack the committed records from end on, so the replica's high watermark is lowered to end.
+//
+// unsure means that the replica has truncated its log, and may truncate again before a leader of the era
+// tells it the high watermark. A call for the replica's current era has an effect only while it is
+// unsure.
 func (l *replicaState) enterEra(t *partitionModel, epoch record.LeaderEpoch, end record.Offset, unsure bool) {
 	if i := t.eraOf(epoch); i > l.era || i == l.era && l.unsure {
 		l.era, l.unsure = i, unsure
@@ -131,9 +134,10 @@ func (c *Checker) Lax(p history.Partition) { c.uncleanAllowed[p] = true }
 // of a log, and that replica may be elected if no other candidate is left.
 func (c *Checker) Loose(p history.Partition) { c.unsynced[p] = true }
 
-// cleanCandidates returns the ISR and ELR members that could have been elected instead of
-// next.Leader. It excludes those that restarted after a crash or were unregistered, since
-// they may have lost records.
+// cleanCandidates returns the ISR and ELR members that could have been elected instead of next.Leader. It
+// excludes those that restarted after a crash or were unregistered, since they may have lost records. It
+// returns nil if it cannot tell: old is not the state directly before next, or corruption or read errors
+// may have ruled out any member.
 func (c *Checker) cleanCandidates(old, next *metadata.Partition) (nodes []metadata.NodeID) {
 	if next.Epoch != old.Epoch+1 || c.Rotten || c.ReadErrors {
 		return nil
@@ -173,6 +177,8 @@ func (c *Checker) Applied(d metadata.Delta) {
 			name.Topic = topic.Name
 		}
 		if !isUncleanElection(old, p) {
+			// The election is clean for the controller, but the leader's files were altered and it may
+			// lack committed records.
 			if c.onlyCopyAltered(name, p) {
 				t.eras = append(t.eras, &era{firstEpoch: p.LeaderEpoch, elected: p.Leader, ofAlteredCopy: true})
 			}
@@ -186,14 +192,17 @@ func (c *Checker) Applied(d metadata.Delta) {
 	}
 }
 
-// isUncleanElection reports whether a change elects a leader that is not known to have all
-// committed records. Two cases need care. The previous leader may add a replica to the ISR
-// in the same change that elects it, which is clean. And the controller's own node may be
-// removed and elected again in what an observer sees as one change.
+// isUncleanElection reports whether a change elects a leader that is not known to have all committed
+// records. The controller marks such a leader as Recovering (KIP-704), but old and next may be several
+// changes apart.
 func isUncleanElection(old, next *metadata.Partition) bool {
+	// The mark is new, or changes were skipped in which it may have been set again. For example, the
+	// controller's own node may be removed and elected again in what an observer sees as one change.
 	if next.Leader != metadata.NoNode && next.Recovering && (!old.Recovering || next.Epoch > old.Epoch+1) {
 		return true
 	}
+	// Otherwise the leader must come from outside the ISR and the ELR. Even that is clean if the previous
+	// leader added it to the ISR in the same change, so it must also be marked or be alone in the ISR.
 	return next.Leader != metadata.NoNode && !slices.Contains(old.ISR, next.Leader) && !slices.Contains(old.ELR, next.Leader) &&
 		(next.Recovering || len(next.ISR) == 1)
 }

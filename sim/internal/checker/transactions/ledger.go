@@ -1,5 +1,10 @@
 // Package transactions checks transactions. It compares what clients requested and were told
 // with the batches that partitions committed, and never reads a coordinator's state.
+//
+// Clients report each step to a Ledger. A grant is a producer id and epoch that a client received, and is
+// fenced once a client has received a later one for the same transactional id. A write is a batch or an
+// offset commit that a client sent in a transaction. The state of each record in a log (open, aborted or
+// visible) comes from the model in package cleanup.
 package transactions
 
 import (
@@ -40,6 +45,7 @@ type Grant struct {
 	// not guarantee atomicity then, so it is not checked.
 	Ambiguous bool
 
+	// id is the transactional id.
 	id     string
 	fenced bool // a later grant of the transactional id has reached its client
 }
@@ -57,7 +63,8 @@ func (t *Transaction) String() string {
 	return fmt.Sprintf("transaction %d of %s (producer %d, epoch %d)", t.number, t.id, t.ID, t.Epoch)
 }
 
-// Write is a batch or an offset commit of a transaction.
+// Write is a batch or an offset commit of a transaction. A retry may store it in the log more than once,
+// and each occurrence is called a copy.
 type Write struct {
 	// Inputs are the offsets in Source from which a processor derived the batch.
 	Source history.Partition
@@ -103,9 +110,10 @@ func New(maxEpoch record.ProducerEpoch, log func(history.Partition) *cleanup.Log
 // Grants returns the number of grants so far.
 func (l *Ledger) Grants() int { return len(l.grants) }
 
-// Granted records a new grant for a transactional id, and reports whether its producer id is new
-// too. n is the result of Grants when InitProducerId was sent. The id's grants from before then
-// are now fenced.
+// Granted records a new grant for a transactional id, and reports whether its producer id is new too. n
+// is the result of Grants when the request was sent. The first n grants certainly precede the new one, so
+// those with the same transactional id are now fenced. Later grants were concurrent with it, and may be
+// in either order.
 func (l *Ledger) Granted(id string, p Producer, n int) (g *Grant, newID bool) {
 	if p.ID < 0 || p.Epoch < 0 || p.Epoch > l.maxEpoch {
 		l.violate(CheckEpochs, "out of range: %s gets %+v, the last epoch is %d", id, p, l.maxEpoch)
@@ -116,6 +124,8 @@ func (l *Ledger) Granted(id string, p Producer, n int) (g *Grant, newID bool) {
 		if old.ID != p.ID {
 			continue
 		}
+		// The producer id was granted before. It must belong to the same transactional id, and the epoch
+		// must be unused and greater than those of the grants that certainly precede it.
 		if newID = false; old.id != id || old.Epoch == p.Epoch || i < n && old.Epoch > p.Epoch {
 			l.violate(CheckEpochs, "granted again: %s gets %+v after %s got %+v", id, p, old.id, old.Producer)
 		}

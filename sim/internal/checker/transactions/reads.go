@@ -19,7 +19,8 @@ func (l *Ledger) Read(p history.Partition, base record.Offset, dropped bool) {
 	}
 }
 
-// LastStable returns the lowest last stable offset that a leader may report from now on.
+// LastStable returns the lowest last stable offset that a leader may report from now on: the offset of
+// the first record of an open transaction, or else the high watermark.
 func (l *Ledger) LastStable(p history.Partition) record.Offset {
 	if log := l.log(p); log != nil {
 		return log.LastStable(0)
@@ -41,8 +42,10 @@ func (l *Ledger) ReadLastStable(p history.Partition, got, atLeast record.Offset)
 // Consumed returns the highest offset that an acknowledged transaction has committed.
 func (l *Ledger) Consumed(p history.Partition) record.Offset { return l.consumed[p] }
 
-// ReadOffset checks the result of an OffsetFetch with RequireStable, which is -1 if there
-// is none. atLeast is the value of Consumed when the request was sent.
+// ReadOffset checks the committed offset got, and its metadata string, that an OffsetFetch with
+// RequireStable returned. got is -1 if the group has no offset. The metadata identifies the write that
+// committed the offset, whose transaction must have committed. atLeast is the value of Consumed when the
+// request was sent.
 func (l *Ledger) ReadOffset(p history.Partition, got record.Offset, metadata string, atLeast record.Offset) {
 	if w := l.commits[metadata]; got >= 0 && (w == nil || w.partition != p || w.offset != got || !w.visible()) {
 		l.violate(CheckOffsets, "no committed transaction has this offset: %s at %d, metadata %q", p, got, metadata)

@@ -22,7 +22,10 @@ type producerState struct {
 	open  []*Write             // since the last marker
 }
 
-// Replicated checks a batch that a high watermark has passed.
+// Replicated checks a batch that a high watermark has passed. A marker ends the producer's open writes in
+// the partition, whose transactions are then checked for atomicity. A data batch must be a write that a
+// client sent before it was fenced. It must not have an older epoch than the partition has seen, or
+// follow open writes of another epoch.
 func (l *Ledger) Replicated(p history.Partition, b *cleanup.Batch) {
 	if !b.Bytes.Transactional() {
 		return
@@ -64,6 +67,8 @@ func (l *Ledger) find(p history.Partition, b *cleanup.Batch) *Write {
 	return l.commits[value.Metadata]
 }
 
+// has reports whether the log holds the write in the given state. A retry may have stored it more than
+// once, and any of these copies counts.
 func (w *Write) has(state cleanup.State) bool {
 	return slices.ContainsFunc(w.copies, func(r *cleanup.Record) bool { return r.State == state })
 }
@@ -74,6 +79,8 @@ func (w *Write) visible() bool { return w.has(cleanup.Visible) }
 // requested that, and none of its writes may be missing or aborted. It runs whenever the client
 // or a partition learns an outcome.
 func (l *Ledger) checkAtomic(t *Transaction) {
+	// Skip a transaction for which the protocol promises no atomicity (see Grant.Ambiguous), and one that
+	// is not known to have committed: its commit is unacknowledged and none of its writes is visible.
 	if t.Ambiguous || !t.committed && !slices.ContainsFunc(t.writes, (*Write).visible) {
 		return
 	}
@@ -81,6 +88,7 @@ func (l *Ledger) checkAtomic(t *Transaction) {
 		l.violate(CheckAtomic, "committed without a request: %v", t)
 	}
 	for _, w := range t.writes {
+		// A write may still be open, because the markers reach the partitions one by one.
 		if !w.visible() && !w.has(cleanup.Open) {
 			l.violate(CheckAtomic, "a write of a committed transaction is lost: %v, %s (offset commit: %t, commit acknowledged: %t)", t, w.partition, w.isOffset, t.committed)
 		}

@@ -1,4 +1,8 @@
 // Package actor executes the operations of a recorded workload as Kafka requests.
+//
+// Each operation ends with an outcome for the linearizability checker: OK, Failed if it certainly had no
+// effect, or Unknown if it may have taken effect or may still do so. The actor also reports what it
+// observes to a kafka.Watcher, which compares that with the observations of all other clients.
 package actor
 
 import (
@@ -28,6 +32,8 @@ type Actor struct {
 	cfg     kafka.Config
 	rng     *rand.Rand // of this turn
 
+	// op is the operation in progress, or nil, and call is when it began. A response that finds op nil
+	// belongs to an operation that GiveUp has ended, and is ignored.
 	op      workloads.Op
 	call    history.Time
 	retired bool
@@ -83,7 +89,7 @@ func (a *Actor) scheduleTurn() {
 	a.turns.Schedule(kernel.Between(a.rng, 0, a.cfg.Think), a, 0)
 }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. The kernel calls it for each of the actor's timer events.
 func (a *Actor) Happen(what kernel.What, _ uint64) {
 	switch what {
 	case schedule.Turn:
@@ -100,6 +106,7 @@ func (a *Actor) Happen(what kernel.What, _ uint64) {
 	}
 }
 
+// turn starts the workload's next operation. If there is none yet, it asks again 10 ms later.
 func (a *Actor) turn() {
 	a.rng = a.turns.Begin()
 	a.call = history.Time(a.k.Now())
@@ -113,6 +120,7 @@ func (a *Actor) turn() {
 	if a.k.Trace.Wanted() {
 		a.k.Trace.Text(a.cluster.Name, op)
 	}
+	// An idempotent batch needs a producer id, so append builds it once the actor has one.
 	if p, ok := op.(workloads.Append); ok {
 		a.batch = nil
 		if !p.Idempotent {
@@ -155,6 +163,8 @@ func (a *Actor) retry() {
 	a.k.After(kernel.Between(a.rng, time.Millisecond, 50*time.Millisecond), a, whatRetry, 0)
 }
 
+// finish ends the operation in progress, passes its result to the workload, and schedules the next turn.
+// An operation with an unknown outcome gets no return time, because it may still take effect.
 func (a *Actor) finish(r workloads.Result) {
 	op := a.op
 	if op == nil {

@@ -16,6 +16,7 @@ import (
 // change its outcome is unknown.
 func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
 	req := kmsg.NewPtrDeleteRecordsRequest()
+	// A random timeout, up to the client's own, lets some requests time out in the broker.
 	req.TimeoutMillis = int32(a.rng.Int64N(int64(a.cluster.Timeout/time.Millisecond) + 1))
 	part := kmsg.NewDeleteRecordsRequestTopicPartition()
 	part.Partition, part.Offset = op.Partition.Index, int64(op.Below)
@@ -23,6 +24,7 @@ func (a *Actor) deleteRecords(op workloads.DeleteRecords) {
 	topic.Topic = op.Partition.Topic
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
+	// Tell the checker first that these records may now disappear.
 	a.watch.Deleting(op.Partition, record.Offset(op.Below))
 	known := a.watch.Known(op.Partition)
 	a.askLeaderOrOther(op.Partition, req, func(resp kmsg.Response, err error) {

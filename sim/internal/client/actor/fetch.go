@@ -21,6 +21,7 @@ func (a *Actor) read(op workloads.Read) {
 	req.MaxWaitMillis = int32(a.rng.Int64N(int64(a.cfg.MaxWait/time.Millisecond) + 1))
 	req.MinBytes = int32(a.rng.IntN(2))
 	req.MaxBytes = 1 << 20
+	// Epoch -1 fetches without a session, and 0 asks for a new one (KIP-227).
 	req.SessionEpoch = int32(a.rng.IntN(2)) - 1
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition = op.Partition.Index
@@ -42,6 +43,8 @@ func (a *Actor) read(op workloads.Read) {
 	})
 }
 
+// fetched ends a read with the result in a Fetch response. OFFSET_OUT_OF_RANGE is a valid result, since
+// it says something about the log. Every other error makes the read fail.
 func (a *Actor) fetched(op workloads.Read, resp *kmsg.FetchResponse) {
 	if resp.ErrorCode != 0 {
 		a.failed(kafka.CodeName(resp.ErrorCode))
@@ -64,6 +67,7 @@ func (a *Actor) fetched(op workloads.Read, resp *kmsg.FetchResponse) {
 	}
 	r, err := a.records(op, p.RecordBatches)
 	if err != nil {
+		// Report that the broker served corrupt or wrong bytes.
 		a.watch.Spoiled(op.Partition, record.Offset(op.From), err.Error())
 		a.failed(err.Error())
 		return
@@ -86,9 +90,12 @@ func (a *Actor) records(op workloads.Read, p []byte) (workloads.Result, error) {
 			return r, err
 		}
 		p = rest
+		// The batch is wrong if it ends at or before the fetch offset, if it does not continue the
+		// previous batch, or if it begins after the next expected offset.
 		if b.NextOffset() <= record.Offset(op.From) || !first && b.BaseOffset() != record.Offset(r.Next) || b.BaseOffset() > record.Offset(r.Next) {
 			return r, fmt.Errorf("batch [%d, %d) after offset %d: %w", b.BaseOffset(), b.NextOffset(), r.Next, kafka.ErrWrongBatch)
 		}
+		// The checker rejects a batch whose base offset is corrupt, which no CRC reveals.
 		if !a.watch.Served(op.Partition, b) {
 			return r, kafka.ErrWrongOffset
 		}

@@ -41,6 +41,7 @@ func (a *Actor) append(op workloads.Append) {
 	}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = int16(op.Acks)
+	// The broker's timeout is half the client's, so that its response normally arrives first.
 	req.TimeoutMillis = int32(a.cluster.Timeout / time.Millisecond / 2)
 	part := kmsg.NewProduceRequestTopicPartition()
 	part.Partition = op.Partition.Index
@@ -58,6 +59,7 @@ func (a *Actor) append(op workloads.Append) {
 		case err != nil:
 			a.inDoubt(op, err.Error())
 		case resp == nil:
+			// With acks=0 there is no response. The timer event ends the operation as unknown.
 			a.k.After(0, a, whatSent, 0)
 		default:
 			a.produced(op, batch, resp.(*kmsg.ProduceResponse))
@@ -65,7 +67,8 @@ func (a *Actor) append(op workloads.Append) {
 	})
 }
 
-// inDoubt handles an attempt whose outcome is unknown.
+// inDoubt handles an attempt whose outcome is unknown. A plain producer ends the operation. An idempotent
+// one retries, or sometimes acts as if its process had restarted.
 func (a *Actor) inDoubt(op workloads.Append, note string) {
 	if !op.Idempotent {
 		a.finish(workloads.Result{Outcome: history.Unknown, Note: note})
@@ -104,6 +107,8 @@ func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.Pro
 		}
 		a.finish(workloads.Result{Outcome: history.OK, Base: history.Offset(p.BaseOffset)})
 	case kafka.CodeOutOfOrder, kafka.CodeUnknownProducer, kafka.CodeDuplicate:
+		// The actor's sequences are correct, so the checker must find an excuse for a sequence error. The
+		// next append starts over with a new producer id.
 		a.watch.Refused(op.Partition, kafka.CodeName(p.ErrorCode))
 		a.hasProducerID = false
 		clear(a.sequences)
@@ -111,6 +116,7 @@ func (a *Actor) produced(op workloads.Append, batch record.Batch, resp *kmsg.Pro
 	case kafka.CodeUnknownServer, kafka.CodeTimedOut, kafka.CodeNotEnoughAfter, kafka.CodeNotLeader: // a former leader may have appended it
 		a.inDoubt(op, kafka.CodeName(p.ErrorCode))
 	case kafka.CodeStorage, kafka.CodeUnknownTopic, kafka.CodeNotEnough, kafka.CodeLeaderNotAvailable, kafka.CodeFencedEpoch, kafka.CodeUnknownEpoch, kafka.CodeUnknownTopicID, kafka.CodeBrokerNotAvailable:
+		// These errors are retriable, and this attempt certainly had no effect.
 		if op.Idempotent {
 			a.retry()
 			return

@@ -14,8 +14,9 @@ import (
 
 const topicResource = kmsg.ConfigResourceTypeTopic
 
-// onTopic makes a single attempt at a topic operation. It picks the node itself, so that the
-// history can record which one responded.
+// onTopic makes a single attempt at a topic operation. It picks the node itself, so that the history can
+// record which one responded. CreateTopic and SetConfig store a unique number, the token, in a topic
+// config, so that GetConfig shows which write it has read.
 func (a *Actor) onTopic(op workloads.Op) {
 	switch op := op.(type) {
 	case workloads.CreateTopic:
@@ -65,9 +66,11 @@ func (a *Actor) onTopic(op workloads.Op) {
 }
 
 // changeTopic sends a topic change to a random node and ends the operation. outcome extracts the
-// response's error code. noEffectCode is the error that is also a valid result: the topic
-// already exists (existed is true) or does not exist (existed is false). Success implies the
-// opposite.
+// response's error code, or returns false if the response has the wrong number of topics.
+//
+// The history records whether the topic existed before the operation (There). noEffectCode is the error
+// that is also a valid result, such as TOPIC_ALREADY_EXISTS for a creation. existed is what that error
+// says about the topic, and success implies the opposite.
 func (a *Actor) changeTopic(req kmsg.Request, outcome func(kmsg.Response) (code int16, ok bool), noEffectCode int16, existed bool) {
 	node := a.rng.IntN(a.cluster.Nodes())
 	a.cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
@@ -98,8 +101,9 @@ func (a *Actor) changeTopic(req kmsg.Request, outcome func(kmsg.Response) (code 
 	})
 }
 
-// via returns the history.Operation.Via of a node's response. Only a single node's metadata is
-// never stale.
+// via returns the history.Operation.Via of a node's response, which tells the checker whose possibly
+// stale metadata it came from. In a cluster of one node the metadata is never stale, so the response must
+// be linearizable (AsOfNow).
 func (a *Actor) via(node int) int32 {
 	if a.cluster.Nodes() == 1 {
 		return history.AsOfNow
@@ -107,6 +111,8 @@ func (a *Actor) via(node int) int32 {
 	return int32(node)
 }
 
+// getConfig reads a topic's token from a random node. The token is 0 if the topic does not exist. op.Now
+// demands that the response is not stale.
 func (a *Actor) getConfig(op workloads.GetConfig) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = topicResource, op.Topic
