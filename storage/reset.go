@@ -14,6 +14,8 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	if err := s.usable(); err != nil {
 		return View{}, err
 	}
+	// r.next is the generation of the new files. It must exceed that of any file left under this id,
+	// whether by the current log or by a deleted one.
 	r := logRecord{kind: kindReset, place: place{log: id}, offset: start, next: s.deletedGenerations[id]}
 	l := s.logs[id]
 	if l != nil {
@@ -48,13 +50,16 @@ func (r *replay) reset(l *replayed, rec logRecord) {
 	}
 	l.view, l.snapshot, l.snapshotEnd = v, nil, rec.offset
 	l.setDeletedSnapshot(nil)
+	// Forget what replay has noted about the old contents: their batches, hole, unsynced bytes and
+	// indexes.
 	l.after, l.afterFrom, l.hole, l.raised = nil, rec.offset, nil, logRecord{}
 	l.skipped, l.tailLost, l.unsyncedFrom = nil, false, nil
 	l.indexes = map[*segment]indexState{}
 }
 
-// skip ignores a record of a log that is corrupt or has a hole. It only advances the generation,
-// because the file names that the record implies may be in use.
+// skip ignores a record of a log that is corrupt or has a hole. It only advances the log's generation to
+// the highest that the record names, because files with those names may exist. Generations from
+// compactedGeneration on are numbered separately, and do not count.
 func (l *replayed) skip(rec logRecord) {
 	g := rec.next
 	if rec.generation < compactedGeneration {

@@ -1,8 +1,9 @@
 package storage
 
-// This file replaces a corrupt segment that cannot be repaired in place. A run is the consecutive
-// batches that one index entry covers and checksums. A span is one run, or several if index entries are
-// lost.
+// This file replaces a corrupt segment that cannot be repaired in place. A run is the consecutive batches
+// that one index entry covers and checksums. A span is one run, or several if index entries are lost. A
+// copy (type Copy) is batches that the caller has fetched from another replica. A gap batch has no
+// records, and stands for removed offsets so that the log stays contiguous.
 
 import (
 	"errors"
@@ -18,23 +19,25 @@ const rewriteStepBytes = 4 << 20
 // A rewrite builds the replacement of a damaged segment from its intact runs and from
 // copies of the others. As with compaction, no log refers to the output before the swap.
 type rewrite struct {
-	log    *logState
-	reader *runReader
-	span   runSpan // holds the end of the output
-	done   bool    // the output has every span
+	log    *logState  // the log when the rewrite began
+	reader *runReader // reads the damaged segment
+	span   runSpan    // the span of the damaged segment that is written next
+	done   bool       // the output has every span
 	output *segmentWriter
-	state  Compaction // what the copies add to the log's compaction state
-	step   RepairProgress
+	state  Compaction     // what the copies add to the log's compaction state
+	step   RepairProgress // the result of the current step
 }
 
 var errNoRewrite = errors.New("no rewrite is in progress")
 
-// Rewrite does a bounded step of replacing a corrupt sealed segment. Passing a view starts on the
-// segment that holds from, and the zero View continues. If the result has a range of offsets, the
-// next step needs a copy of it; a result without CopiedBytes rejects that copy.
+// Rewrite does a bounded step of replacing a corrupt sealed segment. The first call passes a view of the
+// log, and an offset from in that segment. Later calls pass the zero View. The result says what the
+// caller does next. If Swap is set, it calls SwapRewrite. If From < To, it fetches those offsets from
+// another replica and passes them as c in the next call. Otherwise it just calls again. If CopiedBytes is
+// 0 after a call with a copy, none of that copy could be proved correct.
 //
-// It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An
-// error ends the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
+// It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An error
+// ends the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
 func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
 	if err := s.usable(); err != nil {
 		return RepairProgress{}, err
@@ -68,15 +71,19 @@ func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, err
 	return w.step, err
 }
 
+// end returns the next offset that the output needs.
 func (w *rewrite) end() record.Offset { return w.output.state.end }
 
-// advance adds the copy, and then intact runs until it needs another copy.
+// advance does one step. It appends what it can use of the copy, and then intact local runs, until it
+// needs another copy, has written rewriteStepBytes, or has completed the output.
 func (w *rewrite) advance(c Copy) (err error) {
 	w.step = RepairProgress{Next: w.reader.part.next}
 	if err := w.splice(c); err != nil {
 		return err
 	}
 	for !w.done && w.step.WrittenBytes < rewriteStepBytes && w.reader.failure() == nil && err == nil {
+		// A local span is used only if it is intact and no copy has supplied its beginning. Otherwise the
+		// rest of the span is skipped if it is below the log start, or else requested from the caller.
 		if content := w.reader.read(w.span); content.damage == nil && w.end() == w.span.first {
 			err = w.add(content.intact)
 		} else if w.span.next <= w.log.start {
@@ -94,18 +101,18 @@ func (w *rewrite) advance(c Copy) (err error) {
 	case !w.done:
 		return w.output.syncWritten()
 	}
-	w.output.consumed(w.reader.part.seg)
+	w.output.consumed(w.reader.part.seg) // unknown append times are taken from the old segment
 	_, err = w.output.finish()
 	w.step.Swap = err == nil
 	return err
 }
 
-// add appends verified batches of the current span.
+// add appends verified batches of the current span, and moves to the next span if they complete it.
 func (w *rewrite) add(batches []byte) error {
 	for len(batches) > 0 {
 		var b record.Batch
 		b, batches, _ = record.Peek(batches)
-		if err := w.output.add(b, b); err != nil {
+		if err := w.output.add(b, b); err != nil { // the batch is kept unchanged
 			return err
 		}
 	}
@@ -129,6 +136,9 @@ func (w *rewrite) skipDeleted(to record.Offset) error {
 func (w *rewrite) splice(c Copy) (err error) {
 	for rest := c.Batches; len(rest) > 0 && !w.done && err == nil; {
 		span, from := w.span, w.end()
+		// The output is at the start of a retained run whose index entry is intact. Take the whole run if
+		// the copy matches the entry. A mismatch means that the copy is wrong, unless compaction on
+		// either replica may have changed these offsets (mayDiffer).
 		if span.indexed && from == span.first && from >= w.log.start {
 			if run := rest[:min(span.len, int64(len(rest)))]; int64(len(run)) == span.len && w.reader.index.checkBytes(span.indexEntry, run) == nil {
 				rest, err = rest[len(run):], w.add(run)
@@ -139,28 +149,34 @@ func (w *rewrite) splice(c Copy) (err error) {
 				break
 			}
 		}
+		// Prove one batch by its leader epoch. It must have a valid CRC and this log's epoch for its
+		// offsets, skip no retained offset, and extend the output.
 		b, after, corrupt := record.Cut(rest)
 		if corrupt != nil || !w.log.hasEpochOf(b) || b.BaseOffset() > max(from, w.log.start) || b.NextOffset() <= from {
 			break
 		}
-		if from < b.BaseOffset() {
+		if from < b.BaseOffset() { // the offsets before b are below the log start
 			err = w.skipDeleted(min(b.BaseOffset(), span.next))
 			continue
 		}
 		to := min(b.NextOffset(), span.next)
+		// Only a gap batch can be trimmed to [from, to); any other must have exactly those offsets.
+		// maySplice checks that differences in compaction cannot lose a key or bring a deleted one back.
 		if whole := b.BaseOffset() == from && b.NextOffset() == to; !whole && !b.IsGap() || !w.log.maySplice(c, from, to) {
 			break
 		}
 		if b.IsGap() && !w.log.mayDiffer(c, from) {
 			break // only compaction explains a gap
 		}
-		if b.NextOffset() == to {
+		if b.NextOffset() == to { // otherwise the rest of this gap batch belongs to the next span
 			rest = after
 		}
 		if b.IsGap() { // the replicas may have merged removed batches differently
 			b = record.Gap(from, to, b.LeaderEpoch())
 		}
 		assert.Reached("storage: copy proved by its leader epoch")
+		// The log inherits what compaction has removed from these offsets on the other replica. The last
+		// argument says that this log is not empty.
 		w.state = w.state.Extended(c.Compaction, from, to, false)
 		w.step.CopiedBytes += int64(len(b))
 		err = w.add(b)
@@ -178,13 +194,14 @@ func (s *Store) SwapRewrite() (View, error) {
 	if s.rewrite = nil; w == nil || !w.step.Swap {
 		return View{}, errNoRewrite
 	}
+	// Install the output as a compaction does. The pass only carries the output for Store.swap.
 	p := &pass{output: w.output}
 	view, err := s.swap(p, &swap{segment: w.output.state.active, last: w.reader.part.seg, generation: w.log.generation, state: w.state})
 	if err == nil {
 		assert.Reached("storage: damaged segment replaced")
 		s.dropKeptFiles(w.reader.part.seg)
 	} else if s.usable() == nil {
-		if failed := s.fail(p.discardOutput()); failed != nil {
+		if failed := s.fail(p.discardOutput()); failed != nil { // fail(nil) does nothing
 			err = failed
 		}
 	}
@@ -197,5 +214,5 @@ func (s *Store) StopRewrite() error {
 	if s.rewrite = nil; w == nil {
 		return nil
 	}
-	return s.fail(w.output.remove())
+	return s.fail(w.output.remove()) // fails the store only if the removal fails
 }

@@ -23,26 +23,26 @@ const readAheadBytes = 512 << 10
 // missing. It verifies every byte, whatever earlier reads have found.
 type runReader struct {
 	log       *logState
-	part      part
-	index     *indexReader // of a copy of the segment, so that its findings are not shared
+	part      part         // the segment, with its size and index state in log
+	index     *indexReader // uses a private segment value, so other readers do not see its findings
 	file      vfs.File     // nil if the segment is missing
 	noIndex   bool         // the index file is missing
 	noRebuild bool         // a damaged index is not rebuilt, or cannot be
-	rebuilt   []indexEntry
+	rebuilt   []indexEntry // entries recomputed from the segment, if the index is damaged
 
-	indexDamage error // the first that was found
+	indexDamage error // the first damage found in the index
 	err         error // the first error that is not evidence of corruption
 
-	buf    []byte
-	bufPos int64
+	buf    []byte // bytes read ahead from file
+	bufPos int64  // position of buf in file
 }
 
 // A runSpan is one run, or the runs up to the next intact index entry.
 type runSpan struct {
-	indexEntry      // only first is valid unless indexed
-	indexed    bool // the span is exactly the run of an intact entry
-	next       record.Offset
-	nextEntry  int64
+	indexEntry               // only first is valid unless indexed
+	indexed    bool          // the span is exactly the run of an intact entry
+	next       record.Offset // the offset after the span
+	nextEntry  int64         // number of the index entry that begins the next span
 }
 
 // cached is the counterpart of vfs.Uncached: it leaves a file reading through the page cache.
@@ -62,7 +62,7 @@ func (s *logState) newRunReader(p part, wrap func(vfs.File) vfs.File) *runReader
 	if file, err := g.open(); r.succeeded(err) {
 		r.file = wrap(file)
 	}
-	if p.indexed == 0 {
+	if p.indexed == 0 { // all entries are in memory, so there is no index file to open
 		return r
 	}
 	if file, err := g.openIndex(); r.succeeded(err) {
@@ -89,13 +89,14 @@ func (r *runReader) failure() error {
 	return r.err
 }
 
-// entry returns an index entry, or false if it is damaged and cannot be rebuilt.
+// entry returns index entry i. At the first damaged entry it sets r.indexDamage and, unless r.noRebuild
+// is set, tries to rebuild the index from the segment. It returns false if no valid entry is available.
 func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
 	if i < int64(len(r.rebuilt)) {
 		return r.rebuilt[i], true
 	}
 	err := fs.ErrNotExist
-	if !r.noIndex || i >= r.part.indexed {
+	if !r.noIndex || i >= r.part.indexed { // entries from part.indexed on are in memory, not in the file
 		if e, err = r.index.entry(i); err == nil && e.end() > r.part.size {
 			err = errEntry
 		}
@@ -109,7 +110,7 @@ func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
 	if r.noRebuild || r.err != nil {
 		return indexEntry{}, false
 	}
-	r.noRebuild = true
+	r.noRebuild = true // one attempt only, which also ends the recursion below
 	if ix := r.part.reader(); r.succeeded(ix.rebuild()) {
 		r.rebuilt = ix.rebuilt[:r.part.indexed]
 	}
@@ -122,6 +123,8 @@ func (r *runReader) span(i int64) runSpan {
 	if s.indexEntry, s.indexed = r.entry(i); !s.indexed {
 		s.first = r.part.seg.base
 	}
+	// The span ends at the next intact entry, or with the segment. It absorbs the runs of damaged
+	// entries.
 	for s.nextEntry = i + 1; s.nextEntry < r.index.total() && r.err == nil; s.nextEntry++ {
 		if e, ok := r.entry(s.nextEntry); ok {
 			s.next = e.first
@@ -140,8 +143,11 @@ func (r *runReader) after(s runSpan) (runSpan, bool) {
 	return r.span(s.nextEntry), true
 }
 
-// seek returns the span that holds offset, or the one that holds pos if that is later.
+// seek returns the span that holds offset, or the one that holds the byte position pos if that is later.
+// A negative pos seeks by offset alone.
 func (r *runReader) seek(offset record.Offset, pos int64) runSpan {
+	// A damaged entry counts as lying beyond the target. The search may thus stop early, but the entry
+	// before its result is intact, and the loop below walks on from there to the offset.
 	i := sort.Search(int(r.index.total()), func(i int) bool {
 		e, ok := r.entry(int64(i))
 		return !ok || e.first > offset && e.pos > pos
@@ -165,11 +171,11 @@ func (r *runReader) load(e indexEntry) ([]byte, error) {
 	size := min(max(e.len, readAheadBytes), r.part.size-e.pos)
 	r.buf, r.bufPos = slices.Grow(r.buf[:0], int(size))[:size], e.pos
 	n, err := r.file.ReadAt(r.buf, e.pos)
-	if int64(n) < e.len { // the failure may lie beyond the run
+	if int64(n) < e.len { // the read may have failed beyond the run, so retry the run alone
 		n, err = readAt(r.file, r.buf[:e.len], e.pos)
 	}
 	if r.buf = r.buf[:n]; int64(n) < e.len {
-		r.succeeded(err)
+		r.succeeded(err) // records an error that is not damage
 		return r.buf, err
 	}
 	return r.buf[:e.len], nil
@@ -186,6 +192,7 @@ type runContent struct {
 
 // read verifies a span, and returns its intact prefix and the damage after that, if any.
 func (r *runReader) read(s runSpan) runContent {
+	// Without an index entry, the span's bytes can be neither located nor verified.
 	if !s.indexed {
 		return runContent{next: s.first, damage: r.indexDamage, unwritable: true}
 	}
@@ -197,7 +204,8 @@ func (r *runReader) read(s runSpan) runContent {
 		c.intact, c.next = buf, s.next
 		return c
 	}
-	// A rebuilt index was computed from unverified leader epochs, so they are checked here.
+	// The run is damaged, or its entry was rebuilt from the same bytes and so cannot vouch for their
+	// leader epochs. Keep the leading batches that are valid by their own CRCs and the log's epochs.
 	c.intact, c.next = r.log.validPrefix(buf, s.first)
 	switch whole := int64(len(c.intact)) == s.len; {
 	case whole && c.damage != nil: // valid batches, but not those that were written

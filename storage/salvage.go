@@ -40,7 +40,7 @@ type Salvage struct {
 	Interrupted bool
 
 	fs       vfs.FS
-	metadata *salvageMetadata
+	metadata *salvageMetadata // nil if the plan covers only some logs, and cannot be applied
 }
 
 // SalvagedLog is what remains of one log.
@@ -56,14 +56,15 @@ type SalvagedLog struct {
 	StartUnknown bool
 	// Damaged says that a file of the log is corrupt or missing, or that the log is out of service.
 	Damaged bool
-	// Accepted says that an operator has accepted all this in an earlier salvage.
+	// Accepted says that an operator has accepted these losses in an earlier salvage.
 	Accepted bool
 	// HasFiles says that the log has a segment on disk.
 	HasFiles bool
 
 	metadata *logMetadata
-	pieces   []intactRange
-	// prefix says that the log is one that this replica really had, or the beginning of one.
+	pieces   []intactRange // the batches that make up the log, ascending by offset
+	// prefix says that the log has no hole and no stale record: it is what this replica once held, or the
+	// beginning of that. A follower may then continue it.
 	prefix bool
 }
 
@@ -81,8 +82,8 @@ type SalvageOptions struct {
 	Report string
 }
 
-// PlanSalvage reads every log that selected returns true for, or all if it is nil, and
-// changes nothing. Only a plan of all logs can be applied.
+// PlanSalvage reads every log that selected returns true for, or all if it is nil, and changes nothing.
+// Only a plan made with a nil selected can be applied.
 func PlanSalvage(fsys vfs.FS, cfg Config, selected func(LogID) bool) (*Salvage, error) {
 	if pending, err := readManifest(fsys); err != nil {
 		return nil, err
@@ -123,6 +124,7 @@ func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogI
 func (p *Salvage) Apply(opts SalvageOptions) error {
 	if !p.Interrupted {
 		assert.That(p.metadata != nil, "storage: salvage of a selection of logs")
+		// Write the new files to a staging directory. Writing the manifest then commits the salvage.
 		replaced, err := p.stage(opts)
 		if err != nil {
 			return err
@@ -142,6 +144,7 @@ func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		return s, out, openErr
 	}
 	cause, err := diagnose(fsys)
+	// The checkpoint and the journal are intact, so a salvage would not help.
 	if err == nil && cause == nil {
 		return nil, out, openErr
 	}
@@ -179,6 +182,7 @@ func diagnose(fsys vfs.FS) (*DamageError, error) {
 	case errors.As(err, &d):
 		return d, nil
 	case errors.Is(err, syscall.EIO) && errors.As(err, &path) && path.Op == "read":
+		// A file that stays unreadable counts as corrupt. It is either a journal file or the checkpoint.
 		file := checkpointName
 		if i := strings.LastIndex(path.Path, journalDir+"/"); i >= 0 && strings.HasSuffix(path.Path, ".journal") {
 			file = path.Path[i:]

@@ -44,6 +44,8 @@ func readManifest(fsys vfs.FS) (*manifest, error) {
 		return nil, err
 	}
 	lines := strings.Split(string(payload), "\n")
+	// Also ignore a manifest whose directory is not in salvagedDir, or whose paths leave the data
+	// directory.
 	if path.Dir(lines[0]) != salvagedDir || slices.ContainsFunc(lines, func(name string) bool { return !fs.ValidPath(name) }) {
 		return nil, nil
 	}
@@ -58,6 +60,7 @@ func nextSalvageDir(fsys vfs.FS) (string, error) {
 	}
 	last := 0
 	for _, name := range names {
+		// 30 bits keep last+1 within an int on every platform.
 		if n, err := strconv.ParseUint(name, 10, 30); err == nil {
 			last = max(last, int(n))
 		}
@@ -99,9 +102,9 @@ func destination(name string) string {
 	return ""
 }
 
-// completeSalvage installs the files of a committed salvage, if there is one. The old
-// checkpoint goes first and the new one comes last, so that older releases reject a
-// directory in between.
+// completeSalvage installs the files of a committed salvage, if there is one. The old checkpoint is the
+// first file moved out and the new one is the last moved in. In between the directory has no checkpoint,
+// so releases that know nothing of salvages reject it.
 func completeSalvage(fsys vfs.FS) error {
 	m, err := readManifest(fsys)
 	if m == nil {
@@ -118,6 +121,8 @@ func completeSalvage(fsys vfs.FS) error {
 	if err != nil {
 		return fmt.Errorf("list %s: %w", m.dir, err)
 	}
+	// Skip the files that an interrupted attempt has already moved: their names may belong to new files
+	// now.
 	for _, name := range m.replaced {
 		if _, moved := slices.BinarySearch(kept, path.Base(name)); !moved {
 			if err := move(fsys, name, path.Join(m.dir, path.Base(name))); err != nil {

@@ -9,7 +9,7 @@ const (
 	markFile = "salvaged"
 
 	markEndUnknown = 1 // records after the log end may be lost
-	markPrefix     = 2 // see SalvagedLog.prefix
+	markPrefix     = 2 // the log has no hole and no stale record; see SalvageMark.Prefix
 	markAccepted   = 4 // an operator has accepted the loss
 )
 
@@ -17,10 +17,11 @@ const (
 // creates it if whole logs may have been lost without a trace.
 func MissingLogs() LogID { return LogID{Partition: -1} }
 
-// A SalvageMark says how a salvaged log may return to service, which takes Edits.Resume.
+// A SalvageMark says in which roles a salvaged log may return to service. The caller returns it to
+// service with Edits.Resume.
 type SalvageMark struct {
-	// Prefix says that the log has no hole and no stale record, so a follower may continue it.
-	// It may begin too early or too late.
+	// Prefix says that the log has no hole and no stale record, so a follower may continue it. Its start
+	// offset may be lower or higher than before the salvage.
 	Prefix bool
 	// Accepted says that an operator has accepted the loss, so the log may lead.
 	Accepted bool
@@ -35,7 +36,8 @@ func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
 	return SalvageMark{Prefix: l.Damage.Pos&markPrefix != 0, Accepted: l.Damage.Pos&markAccepted != 0}, true
 }
 
-// A logMark is the mark of a log, which lasts until the log is changed or resumed.
+// A logMark is the mark of a log, which lasts until the log is changed or resumed. end and generation are
+// the log's when it was marked, so an append, truncation or reset makes the mark void.
 type logMark struct {
 	damage     *DamageError
 	end        record.Offset
@@ -54,8 +56,10 @@ func (l *Log) marked() *DamageError {
 	return nil
 }
 
-// reportedDamage is why the log must not be served, or nil. The mark of a log with holes
-// explains its missing segments.
+// reportedDamage returns why the log must not be served, or nil. A log may have both a mark and damage.
+// If the mark has neither markPrefix nor markAccepted, it is reported, because the salvage itself may
+// have left segments without files. Otherwise the log should have been readable, and the damage is
+// reported.
 func (l *Log) reportedDamage() *DamageError {
 	if m := l.marked(); m != nil && (l.view.damage == nil || m.Pos&(markPrefix|markAccepted) == 0) {
 		return m

@@ -1,8 +1,12 @@
 package storage
 
 // This file assembles one salvaged log from its sources, which are the segments that may hold its
-// batches. A source is live if the checkpoint or the journal names it as part of the log. A piece is a
-// range of intact batches that was chosen for the result.
+// batches. A source is live if the checkpoint or the journal names it as part of the log. It is compacted
+// if compaction, a repair, a split or a salvage wrote it, rather than appends. A piece is a range of
+// intact batches that was chosen for the result.
+//
+// A log's generation counts its truncations, and is in the file name of every source that is not
+// compacted. A batch is stale if a truncation has removed it from the log, although a file still has it.
 
 import (
 	"maps"
@@ -14,17 +18,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// mergeLog assembles a log from the intact batches of its sources. Where sources overlap, the preferred
-// one is used.
+// mergeLog assembles a log from the intact batches of its sources. Where sources overlap, the first in
+// the order of usableSources is used. The result's prefix flag, which lets a follower continue the log,
+// starts out set and is cleared by any sign of a hole or a stale batch. mergeLog also updates l.
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, prefix: true}
+	// This damage is the mark of an earlier salvage, and its Pos holds flags. Carry that outcome over.
 	if l.damage != nil && l.damage.File == markFile {
 		out.Damaged, out.prefix = l.damage.Pos&markAccepted == 0, l.damage.Pos&markPrefix != 0
 	}
 	sources := l.usableSources()
 	out.Start, out.End = l.start, l.end
 	if !l.hasStart {
-		out.Start = noLimit
+		out.Start = noLimit // lowered below, to the base offset of the first source
 	}
 	for _, s := range sources {
 		limit := l.limit(s)
@@ -33,6 +39,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 		if !s.live && s.compacted() && len(out.pieces) > 0 && l.hasGeneration {
 			limit = min(limit, max(out.End, out.pieces[len(out.pieces)-1].next))
 		}
+		// Skip a source that is wholly stale, wholly below the log start, or replaced by compaction.
 		if limit <= s.seg.base || l.hasStart && limit <= l.start || l.superseded(s) {
 			continue
 		}
@@ -47,19 +54,24 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 			}
 		}
 		used := len(out.pieces) > before
+		// A source that contradicts its index or the journal may have contributed wrong batches.
 		out.HasFiles, out.prefix = out.HasFiles || s.onDisk, out.prefix && !(used && scan.mismatch)
 		if used && s.compacted() && !s.live {
 			out.prefix = false
 			l.forgetSnapshot() // it may list transactions whose markers were removed
 		}
+		// If the log start is unknown, every source counts towards it, except a compacted one that is
+		// neither live nor used, which may never have been part of the log.
 		if !l.hasStart && (used || !s.compacted() || s.live) {
 			out.Start = min(out.Start, s.seg.base)
 		}
+		// Appends begin a segment at the log end, so the log reached this base even if no batch survives.
 		if !s.compacted() {
 			out.End = max(out.End, s.seg.base)
 		}
 	}
 	out.finish()
+	// An earlier acceptance still holds if no offsets are newly lost and no journal group is missing.
 	out.Accepted = l.damage != nil && !out.Damaged && l.exact
 	return out, nil
 }
@@ -77,6 +89,8 @@ func (l *logMetadata) usableSources() []*source {
 		}
 		return 2
 	}
+	// Within rank 2 the newest generation comes first. Otherwise sources ascend by base offset, and the
+	// newest generation comes first among equal ones.
 	//pawl:total-order base and generation are the key
 	sources := slices.SortedFunc(maps.Values(l.sources), func(a, b *source) int {
 		switch {
@@ -98,6 +112,9 @@ func (l *logMetadata) usableSources() []*source {
 		if s.compacted() {
 			continue
 		}
+		// This segment proves that batches of lower generations are stale from its base offset on. If its
+		// generation is newer than the metadata knows, the journal has lost that truncation, so it is
+		// applied in full. Otherwise it is only listed, unless a listed truncation already implies it.
 		c := truncation{s.seg.generation, s.seg.base}
 		if !s.live && l.hasGeneration && c.generation > l.generation {
 			l.truncate(c)
@@ -116,6 +133,8 @@ func (l *logMetadata) superseded(s *source) bool {
 	if s.live || s.seg.base >= l.compaction.Clean {
 		return false
 	}
+	// s is not live, and begins in the compacted part of the log (below Clean). It is superseded if the
+	// live segment that covers its base offset is compacted and newer.
 	i := sort.Search(len(l.live), func(i int) bool { return l.live[i].seg.base > s.seg.base }) - 1
 	return i >= 0 && s.seg.base < l.live[i].limit && l.live[i].compacted() && s.seg.generation < l.live[i].seg.generation
 }
@@ -137,13 +156,14 @@ func (l *logMetadata) limit(s *source) record.Offset {
 	return limit
 }
 
-// insert adds the batches of r whose offsets no piece has yet.
+// insert adds to l.pieces the batches of r whose offsets no piece has yet.
 func (l *SalvagedLog) insert(fsys vfs.FS, r intactRange) error {
 	i := sort.Search(len(l.pieces), func(i int) bool { return l.pieces[i].next > r.first })
 	if i == len(l.pieces) || r.next <= l.pieces[i].first {
 		l.pieces = slices.Insert(l.pieces, i, r)
 		return nil
 	}
+	// r overlaps a piece. Collect the batches that overlap none into ranges, and insert those.
 	var free sourceScan
 	err := eachBatch(fsys, r, func(b record.Batch, pos int64) error {
 		for i < len(l.pieces) && l.pieces[i].next <= b.BaseOffset() {
@@ -160,7 +180,8 @@ func (l *SalvagedLog) insert(fsys vfs.FS, r intactRange) error {
 	return err
 }
 
-// finish finds the lost offsets, and joins adjacent pieces of one source.
+// finish settles the log's bounds, joins adjacent pieces of one source, and lists the lost offsets. It
+// then adjusts the compaction state and the partition snapshot in l.metadata to what is left.
 func (l *SalvagedLog) finish() {
 	m := l.metadata
 	if n := len(l.pieces); n > 0 {
@@ -170,6 +191,7 @@ func (l *SalvagedLog) finish() {
 	var joined []intactRange
 	epoch := record.LeaderEpoch(math.MinInt32)
 	for _, r := range l.pieces {
+		// Leader epochs never decrease within a log, so a decrease reveals stale or corrupt batches.
 		l.prefix, epoch = l.prefix && r.epoch >= epoch, r.epoch
 		if n := len(joined); n > 0 && joined[n-1].source == r.source && joined[n-1].to == r.from {
 			last := &joined[n-1]
@@ -193,12 +215,14 @@ func (l *SalvagedLog) finish() {
 		l.Damaged, l.prefix = true, false
 	}
 	switch {
-	case m.exact:
+	case m.exact: // no journal group is missing, so the compaction state is right
 	case compacted: // which tombstones it may have missed is unknown
 		l.prefix, m.compaction = false, m.compaction.truncated(l.End)
 	default:
+		// No batch shows signs of compaction, so treat the log as never compacted.
 		m.compaction = Compaction{}
 	}
+	// A snapshot taken outside the remaining offsets is unusable. Fall back to the one at the log start.
 	if m.snapshotEnd < l.Start || m.snapshotEnd > l.End {
 		m.snapshot, m.snapshotEnd = m.deletedSnapshot, l.Start
 	}

@@ -2,7 +2,9 @@ package storage
 
 // This file is the first step of a salvage: it collects what is still known about each log. A log's
 // generation counts its truncations and is part of each segment's file name, so file names also show
-// which batches are stale.
+// which batches are stale, that is, removed from the log but still in a file. A group is one numbered,
+// atomic write to the journal. A segment is live if the checkpoint or the journal names it as part of its
+// log.
 
 import (
 	"errors"
@@ -17,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// noLimit is an offset limit that excludes nothing.
 const noLimit record.Offset = math.MaxInt64
 
 // salvageMetadata is what the checkpoint, the journal and the names of files say about the
@@ -24,25 +27,27 @@ const noLimit record.Offset = math.MaxInt64
 type salvageMetadata struct {
 	logs     map[LogID]*logMetadata
 	unused   map[LogID]bool // see Salvage.UnusedLogs
-	interval int64
-	upgraded bool
+	interval int64          // the index interval in bytes
+	upgraded bool           // the store uses the newest checkpoint format
 
 	// complete says that the checkpoint and every group since were read.
 	complete bool
-	// markedIncomplete says that an earlier salvage left the log MissingLogs.
+	// markedIncomplete says that the store has the placeholder log MissingLogs, by which an earlier
+	// salvage recorded that whole logs may be lost.
 	markedIncomplete bool
 
-	firstFile     journal.Seq // according to the checkpoint
-	lastGroup     uint64
-	lastCompacted uint32
+	firstFile     journal.Seq // the journal file at which the checkpoint says replay starts
+	lastGroup     uint64      // the highest group number seen so far
+	lastCompacted uint32      // the highest generation of any segment; new files get higher ones
 }
 
 // logMetadata is what is known about one log.
 type logMetadata struct {
 	id      LogID
 	deleted bool
-	// exact says that no change of the log is missing. Otherwise start is a lower bound if
-	// hasStart is set, and end is the log end at some time.
+	// exact says that no change of the log is missing. Otherwise start is a lower bound if hasStart is
+	// set, and end is the log end at some time. endKnown says that end is the final log end: no group is
+	// missing after the record that set it.
 	exact, hasStart, endKnown bool
 	start, end                record.Offset
 
@@ -52,9 +57,12 @@ type logMetadata struct {
 	live        []*source // the segments that the metadata names, ascending
 	sources     map[segmentKey]*source
 	truncations []truncation
-	// compactedLimit is where the compacted segments that are not live are stale from.
+	// compactedLimit is the offset from which the batches of compacted segments that are not live are
+	// stale. The names of such segments do not show which truncations they predate.
 	compactedLimit record.Offset
 
+	// snapshot is the partition snapshot at the offset snapshotEnd, and deletedSnapshot is the one at the
+	// log start.
 	snapshot, deletedSnapshot []byte
 	snapshotEnd               record.Offset
 	compaction                Compaction
@@ -68,18 +76,19 @@ type truncation struct {
 	offset     record.Offset
 }
 
-// source returns the log's source for a segment, adding it if necessary.
+// A source is a segment that may hold batches of a log. Its file need not exist, since the journal may
+// have the batches.
 type source struct {
 	seg    *segment
 	live   bool
-	onDisk bool
+	onDisk bool          // its segment file exists
 	limit  record.Offset // its batches from here on are stale
 
 	patches []patch    // the batches that the journal has for it, ascending
 	runs    []checksum // of the index entries that only the checkpoint has
-	extents []checksum // of the journal's extents
+	extents []checksum // of the journal's extents, which are records that locate batches without copying them
 
-	size  int64 // according to the checkpoint, which times belong to
+	size  int64 // the segment's size when times was recorded
 	times segmentTimes
 }
 
@@ -91,8 +100,11 @@ type patch struct {
 
 func (p patch) end() int64 { return p.pos + int64(len(p.bytes)) }
 
+// compacted reports whether compaction, a repair, a split or a salvage wrote the segment.
 func (s *source) compacted() bool { return s.seg.generation >= compactedGeneration }
 
+// readSalvageMetadata reads the checkpoint, the journal and the file names, in that order. cause is the
+// corruption that Open would report in the first two, or nil if they are intact.
 func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageMetadata, error) {
 	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, interval: cfg.IndexIntervalBytes}
 	from, err := m.readCheckpoint(fsys, cause)
@@ -113,7 +125,7 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journal.Seq, error) {
 	payload, err := checkpoint.Read(tolerantFS{fsys}, checkpointName)
 	if errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*DamageError)) {
-		m.complete = cause == nil
+		m.complete = cause == nil // without a cause, the directory has never been used
 		return 0, nil
 	}
 	if err != nil {
@@ -146,6 +158,8 @@ func metadataOf(log *Log) *logMetadata {
 		p := v.part(i)
 		s := l.addLive(p.seg.base, p.seg.generation)
 		s.size, s.times = p.size, p.times
+		// Keep the checksums of the index entries that the index file lacks, including the unfinished
+		// last one.
 		for _, e := range p.pending {
 			s.runs = append(s.runs, checksumOf(e))
 		}
@@ -154,16 +168,20 @@ func metadataOf(log *Log) *logMetadata {
 		}
 	}
 	switch d := v.damage; {
-	case log.rareState().mark != nil:
+	case log.rareState().mark != nil: // an earlier salvage left its flags in Pos
 		l.endKnown = log.rareState().mark.damage.Pos&markEndUnknown == 0
-	case d != nil && d.File == v.active.name() && d.Pos >= v.size: // replay stopped at a missing extent
+	case d != nil && d.File == v.active.name() && d.Pos >= v.size:
+		// An earlier recovery stopped at batches missing from the active segment, so the checkpoint lacks
+		// the log's later changes.
 		l.exact, l.endKnown = false, false
 	}
 	return l
 }
 
-// readJournal applies the groups from the file first on.
+// readJournal applies the groups from the file first on. If first is 0, because the checkpoint is
+// unusable, it reads the newest files that are numbered consecutively.
 func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *DamageError) error {
+	// After a clean shutdown, mark.journal is the number of the last group.
 	mark, clean := readClean(fsys)
 	fsys = tolerantFS{fsys}
 	if first == 0 {
@@ -184,6 +202,7 @@ func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *Dam
 	if err := journal.ScanIntact(fsys, journalDir, from.Seq, m.group); err != nil {
 		return err
 	}
+	// The journal may have lost its end, unless the clean-shutdown marker names the last group read.
 	if !clean || mark.journal != m.lastGroup {
 		m.skipGroups()
 	}
@@ -213,7 +232,7 @@ func (m *salvageMetadata) group(g journal.Group) error {
 		if err != nil {
 			return fmt.Errorf("journal group %d: %w; use the release that wrote it", g.Number, err)
 		}
-		m.upgraded = m.upgraded || rec.kind >= kindRoll
+		m.upgraded = m.upgraded || rec.kind >= kindRoll // only upgraded stores write these kinds
 		m.apply(rec)
 	}
 	return nil
@@ -228,10 +247,13 @@ func (m *salvageMetadata) apply(rec logRecord) {
 		m.create(rec.log, rec.offset, rec.next)
 		return
 	case appends && rec.pos == 0 && (l == nil && m.complete || l != nil && l.deleted && l.exact):
+		// This is the first append to a log that certainly did not exist: it was unknown or deleted, and
+		// no group is missing that could have created it.
 		l = m.create(rec.log, rec.base, rec.generation)
 	case l == nil || l.deleted:
 		l = m.discover(rec.log)
 	}
+	// Any record of a log removes the mark of an earlier salvage.
 	if l.damage != nil && l.damage.File == markFile {
 		l.damage, l.endKnown = nil, l.exact
 	}
@@ -260,6 +282,7 @@ func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint3
 	l := newLogMetadata(id)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
 	l.start, l.end, l.snapshotEnd, l.generation = start, start, start, generation
+	// Whatever an earlier log with this id has left is stale at every offset.
 	l.truncations, l.compactedLimit = []truncation{{generation, math.MinInt64}}, math.MinInt64
 	l.addLive(start, generation)
 	m.logs[id] = l
@@ -270,12 +293,14 @@ func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint3
 func (m *salvageMetadata) discover(id LogID) *logMetadata {
 	l := newLogMetadata(id)
 	if old := m.logs[id]; old != nil && old.hasGeneration {
+		// The segments of the deleted log are stale at every offset.
 		l.truncations, l.compactedLimit = []truncation{{old.generation + 1, math.MinInt64}}, math.MinInt64
 	}
 	m.logs[id] = l
 	return l
 }
 
+// source returns the log's source for a segment, adding it if necessary.
 func (l *logMetadata) source(base record.Offset, generation uint32) *source {
 	key := segmentKey{l.id, int64(base), generation}
 	s := l.sources[key]
@@ -286,7 +311,8 @@ func (l *logMetadata) source(base record.Offset, generation uint32) *source {
 	return s
 }
 
-// addLive makes a segment the log's last one.
+// addLive makes a segment the log's last live one, unless it is live already. The previous one then ends
+// at base.
 func (l *logMetadata) addLive(base record.Offset, generation uint32) *source {
 	s := l.source(base, generation)
 	if !s.live {
@@ -298,6 +324,7 @@ func (l *logMetadata) addLive(base record.Offset, generation uint32) *source {
 	return s
 }
 
+// truncate applies a truncation: the log ends at or before c.offset, and continues with c.generation.
 func (l *logMetadata) truncate(c truncation) {
 	l.truncations, l.generation, l.hasGeneration = append(l.truncations, c), c.generation, true
 	for _, s := range l.live {
@@ -322,14 +349,16 @@ func (l *logMetadata) append(rec logRecord) {
 	case kindRoll:
 		l.end = rec.base
 	case kindBatches:
+		// Appends never overlap, so patches that reach beyond rec.pos are from an earlier log with this
+		// id.
 		for n := len(s.patches); n > 0 && s.patches[n-1].end() > rec.pos; n-- {
-			s.patches = s.patches[:n-1] // of an earlier log with this id
+			s.patches = s.patches[:n-1]
 		}
 		s.patches = append(s.patches, patch{rec.pos, slices.Clone(rec.batches)})
 		for b, rest, err := record.Peek(rec.batches); err == nil; b, rest, err = record.Peek(rest) {
 			l.end = b.NextOffset()
 		}
-	default:
+	default: // an extent
 		s.extents = append(s.extents, checksum{span{rec.pos, rec.pos + rec.len}, record.HeaderSize, rec.headers})
 		l.end = rec.offset
 	}
@@ -342,12 +371,14 @@ func (l *logMetadata) replace(rec logRecord) {
 		return !s.live
 	})
 	s := l.source(rec.base, rec.generation)
+	// In this kind of record, offset is the segment's end and pos is its size.
 	s.live, s.limit, s.size, s.times = true, rec.offset, rec.pos, rec.times
 	l.live, l.end = slices.Insert(l.live, 0, s), max(l.end, rec.offset)
 	slices.SortStableFunc(l.live, func(a, b *source) int { return compareOffsets(a.seg.base, b.seg.base) })
 }
 
-// listSegments adds the files in logs. An index proves that its segment existed.
+// listSegments adds a source for each file in the logs directory. An index proves that its segment
+// existed.
 func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 	names, err := fsys.List(logsDir)
 	if err != nil {
@@ -356,6 +387,7 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 	for _, name := range names {
 		id, at, generation, isIndex, ok := parseSegmentName(name)
 		named := &segment{log: id, base: at, generation: generation}
+		// Ignore any file whose name is not exactly one that a store would write.
 		if !ok || at < 0 || id.Partition < 0 || name != base(named.name()) && name != base(named.indexName()) {
 			continue
 		}
@@ -364,6 +396,8 @@ func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 		switch {
 		case l == nil && !m.complete,
 			l != nil && l.deleted && !l.exact && l.hasGeneration && generation > l.generation && generation < compactedGeneration:
+			// A missing group may have created this log: it is unknown, or it was deleted and this
+			// uncompacted file has a later generation than the deleted log.
 			l = m.discover(id)
 		case l == nil || l.deleted:
 			m.unused[id] = true

@@ -1,6 +1,7 @@
 package storage
 
-// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage.
+// This file finds the intact batches in a possibly corrupt segment (a source) during a salvage. A walker
+// (part.go) is a cursor in the file: its methods read at w.pos without advancing it.
 
 import (
 	"bytes"
@@ -16,11 +17,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// An intactRange is consecutive intact batches of one segment.
+// An intactRange is consecutive intact batches of one segment. A scan gives each leader epoch its own
+// range.
 type intactRange struct {
 	source      *source
-	span                      // of bytes
-	first, next record.Offset // of records
+	span                      // byte positions in the segment
+	first, next record.Offset // the offsets [first, next)
 	epoch       record.LeaderEpoch
 	single      bool // it is one batch
 	compacted   bool // compaction has changed a batch
@@ -40,10 +42,10 @@ func checksumOf(e indexEntry) checksum {
 
 // A checksumCursor compares ascending batches with ascending checksums.
 type checksumCursor struct {
-	list       []checksum
-	crc        uint32
-	seen       int64 // bytes of list[0]
-	mismatched []span
+	list       []checksum // those not passed yet; list[0] is being computed
+	crc        uint32     // of the batches seen in list[0]
+	seen       int64      // total size of those batches
+	mismatched []span     // the spans whose batches were all seen and gave another CRC
 }
 
 func (c *checksumCursor) add(b record.Batch, pos int64) {
@@ -80,8 +82,11 @@ func scanSource(fsys vfs.FS, s *source, limit record.Offset) (scan sourceScan, e
 	defer f.Close()
 	cursors := []*checksumCursor{{list: runs}, {list: s.extents}}
 	w, next := f.walker(span{0, f.size}), s.seg.base
+	// A segment has no offset more than maxDelta above its base. The inner min avoids an overflow.
 	limit = min(limit, s.seg.base+min(maxDelta+1, noLimit-s.seg.base))
 	for w.pos < w.end && next < limit && f.err == nil {
+		// Expect the batch with the next offset. If it is corrupt, continue at an intact one with a
+		// higher offset.
 		b := intactBatch(w, next, next, limit)
 		if b == nil {
 			if b = resynchronize(w, next+1, limit); b == nil {
@@ -110,6 +115,7 @@ func (scan *sourceScan) add(s *source, b record.Batch, pos int64) {
 	}
 	r := &scan.ranges[len(scan.ranges)-1]
 	r.to, r.next, r.single = pos+int64(len(b)), b.NextOffset(), r.from == pos
+	// Compaction shows as fewer records than offsets, or as a delete horizon.
 	r.compacted = r.compacted || b.Count() != b.LastOffsetDelta()+1 || b.DeleteHorizon()
 }
 
@@ -121,6 +127,7 @@ func (scan *sourceScan) dropOddEpochs(mismatched span) {
 	scan.mismatch = true
 	for i, r := range scan.ranges {
 		inJournal := slices.ContainsFunc(r.source.patches, func(p patch) bool { return p.pos <= r.from && r.to <= p.end() })
+		// A suspect is a range of one batch, within the span, whose bytes do not come from the journal.
 		if !r.single || r.from < mismatched.from || r.to > mismatched.to || inJournal {
 			continue
 		}
@@ -128,6 +135,8 @@ func (scan *sourceScan) dropOddEpochs(mismatched span) {
 		if i > 0 {
 			before = scan.ranges[i-1].epoch
 		}
+		// Drop it if it is last, if its epoch is below the previous one, or if its epoch is above the
+		// next one while the previous and the next are in order.
 		if i+1 == len(scan.ranges) || r.epoch < before || r.epoch > scan.ranges[i+1].epoch && scan.ranges[i+1].epoch >= before {
 			scan.ranges = slices.Delete(scan.ranges, i, i+1)
 			return
@@ -149,8 +158,10 @@ func intactBatch(w *walker, low, high, limit record.Offset) record.Batch {
 	return b
 }
 
-// resynchronize moves a walker from a corrupt batch to the next intact one, and returns it.
-// A record's value may contain a whole batch, so the corrupt batch's length is tried first.
+// resynchronize moves a walker from a corrupt batch to the next intact one within the offsets [low,
+// limit), and returns it, or nil. low is one more than the offset that the corrupt batch should have had.
+// A record's value may itself contain a whole batch, which must not be taken for part of the log. So the
+// position that the corrupt batch's length points to is tried before any byte-by-byte search.
 func resynchronize(w *walker, low, limit record.Offset) record.Batch {
 	corrupt := w.pos
 	if _, size, err := w.header(); err == nil {
@@ -166,7 +177,10 @@ func resynchronize(w *walker, low, limit record.Offset) record.Batch {
 	for b := searchBatch(w, low, limit); b != nil; {
 		at, end, next := w.pos, w.pos+int64(len(b)), b.NextOffset()
 		w.pos = end
-		// A batch within a record is followed by less than a batch, or by earlier offsets.
+		// Judge the candidate by the next intact batch. Accept it if there is none, or if that continues
+		// at later offsets and begins either directly after it or far enough away for a corrupt batch to
+		// lie between. Otherwise the candidate was inside a record, and the next batch becomes the
+		// candidate.
 		if b = searchBatch(w, low, limit); b == nil || b.BaseOffset() >= next && (w.pos == end || w.pos >= end+record.HeaderSize) {
 			w.pos = at
 			return intactBatch(w, low, limit, limit)
@@ -175,9 +189,10 @@ func resynchronize(w *walker, low, limit record.Offset) record.Batch {
 	return nil
 }
 
-// skipCorruptBatch moves a walker to where the search for the next batch begins. If the corrupt
-// batch has the expected offset, its header is believed, and the search skips its records. The
-// exception is a batch whose CRC shows that only its length is wrong: the result is then its successor.
+// skipCorruptBatch moves a walker from a corrupt batch to where the search for the next one should begin,
+// and normally returns nil. If the header has the expected offset (low-1) and magic byte, its length is
+// believed and the batch's records are skipped. Otherwise the walker advances by one byte. If the CRC
+// shows that the batch is really shorter and only its length is wrong, the result is the batch after it.
 func skipCorruptBatch(w *walker, low, limit record.Offset) record.Batch {
 	// crcFrom is the position in a batch from which its CRC is computed.
 	const crcFrom = 21
@@ -190,9 +205,11 @@ func skipCorruptBatch(w *walker, low, limit record.Offset) record.Batch {
 	if h := record.Batch(header); err != nil || h.BaseOffset() != low-1 || h.Magic() != 2 {
 		return nil
 	}
+	// Try each intact batch within the claimed length as the true end, by comparing the header's CRC with
+	// that of the bytes before it. sum covers the bytes up to the position summed.
 	want, sum, summed := record.Batch(header).CRC(), crc32.New(castagnoli), corrupt+crcFrom
 	for w.pos = corrupt + record.HeaderSize; searchBatch(w, low, limit) != nil && w.pos < corrupt+size; w.pos++ {
-		io.Copy(sum, io.NewSectionReader(w.file, summed, w.pos-summed)) // the file keeps a read error
+		io.Copy(sum, io.NewSectionReader(w.file, summed, w.pos-summed)) // sourceFile.err keeps any read error
 		if summed = w.pos; sum.Sum32() == want {
 			return intactBatch(w, low, limit, limit)
 		}
@@ -203,6 +220,7 @@ func skipCorruptBatch(w *walker, low, limit record.Offset) record.Batch {
 
 // searchBatch advances a walker to an intact batch within the offsets [low, limit), and returns it.
 func searchBatch(w *walker, low, limit record.Offset) record.Batch {
+	// Only positions with Kafka's magic byte at the right place in the header are worth verifying.
 	const magicAt, magic = 16, 2
 	for ; w.pos+record.HeaderSize <= w.end; w.pos++ {
 		window, err := w.bytes(min(walkChunk, w.end-w.pos))
@@ -211,7 +229,7 @@ func searchBatch(w *walker, low, limit record.Offset) record.Batch {
 		}
 		i := bytes.IndexByte(window[magicAt:], magic)
 		if i < 0 {
-			w.pos += int64(len(window)) - magicAt - 1
+			w.pos += int64(len(window)) - magicAt - 1 // with w.pos++, the first position not yet ruled out
 			continue
 		}
 		w.pos += int64(i)
@@ -222,7 +240,8 @@ func searchBatch(w *walker, low, limit record.Offset) record.Batch {
 	return nil
 }
 
-// readIndexChecksums returns the checksums of a source's intact index entries.
+// readIndexChecksums returns the checksums of a source's intact index entries, followed by those of the
+// later entries that only the checkpoint has.
 func readIndexChecksums(fsys vfs.FS, s *source) (list []checksum, err error) {
 	index, err := readIndexFile(fsys, s.seg)
 	for ; len(index) >= entrySize; index = index[entrySize:] {
@@ -249,11 +268,11 @@ func readIndexFile(fsys vfs.FS, g *segment) ([]byte, error) {
 
 // A sourceFile reads a segment as it would be with the journal's batches written to it.
 type sourceFile struct {
-	vfs.File // nil if the segment is missing
-	patches  []patch
+	vfs.File         // nil if the segment is missing
+	patches  []patch // the journal's batches, ascending by position
 	fileSize int64
-	size     int64
-	err      error // the first one of a read
+	size     int64 // fileSize, or the end of the last patch if that is greater
+	err      error // the first read error; every later read returns it too
 }
 
 func openSource(fsys vfs.FS, s *source) (f *sourceFile, err error) {
@@ -283,6 +302,7 @@ func (f *sourceFile) Close() error {
 	return f.File.Close()
 }
 
+// ReadAt reads the file's bytes, with zeros beyond its end, and copies the overlapping patches over them.
 func (f *sourceFile) ReadAt(b []byte, pos int64) (int, error) {
 	n := min(int64(len(b)), max(f.fileSize-pos, 0))
 	if n > 0 && f.err == nil {

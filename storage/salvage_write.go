@@ -1,5 +1,9 @@
 package storage
 
+// This file writes the store that a salvage has planned. Each log is a sequence of pieces, which are
+// ranges of intact batches in old segments, and of holes, which are lost offsets. A hole is filled with
+// gap batches, which have offsets but no records.
+
 import (
 	"bytes"
 	"errors"
@@ -28,9 +32,9 @@ const (
 type salvageWriter struct {
 	*Salvage
 	opts     SalvageOptions
-	store    *Store
+	store    *Store          // holds the new logs, only to encode their checkpoint
 	inPlace  map[string]bool // files in logs that the new store uses
-	unsynced []vfs.File
+	unsynced []vfs.File      // open files, which syncFiles syncs and closes
 }
 
 // stage writes and syncs the new files, and returns the names of those that they replace.
@@ -48,6 +52,7 @@ func (p *Salvage) stage(opts SalvageOptions) (replaced []string, err error) {
 			return nil, fmt.Errorf("salvage log %s: %w", p.Logs[i].ID, err)
 		}
 	}
+	// No operator has seen the plan, so leave a marked placeholder log that reports the possible loss.
 	if p.LogsMayBeMissing && opts.Accept == nil {
 		l := &Log{view: newLogState(w.store.newSegment(MissingLogs(), 0, 0))}
 		l.setMark(&DamageError{File: markFile, What: "whole logs may be lost" + w.because()})
@@ -75,6 +80,8 @@ func (w *salvageWriter) writeCheckpoint() error {
 	if err != nil {
 		return err
 	}
+	// seq is the new journal file, and last is the last group that the checkpoint claims to include. One
+	// group number is left out, so the new journal does not directly continue any old checkpoint.
 	seq, last := slices.Max(append(seqs, w.metadata.firstFile, 1))+1, w.metadata.lastGroup+1
 	if err := journal.CreateEmpty(w.fs, stagingDir, seq, last+1); err != nil {
 		return err
@@ -82,7 +89,9 @@ func (w *salvageWriter) writeCheckpoint() error {
 	return checkpoint.Write(w.fs, path.Join(stagingDir, checkpointName), w.store.encodeAt(w.metadata.interval, seq, last))
 }
 
-// replacedFiles lists the files of the old store that the new one does not use in place.
+// replacedFiles lists the files of the old store that the new one does not use in place: its checkpoint,
+// journal files, segments and indexes, which destination recognizes by name, and the clean-shutdown
+// marker.
 func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 	for _, dir := range []string{"", journalDir, logsDir} {
 		names, err := w.fs.List(dir)
@@ -98,10 +107,13 @@ func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 	return replaced, nil
 }
 
-// writeLog writes a log whose segments are all sealed, so that no old name gets new bytes.
+// writeLog writes the files of one log and adds it to w.store. Every piece becomes a sealed segment, and
+// appends continue in a new generation, so that no old file name gets new bytes.
 func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	m, accepted := l.metadata, w.opts.Accept != nil && w.opts.Accept(l)
 	active := w.store.newSegment(l.ID, l.End, m.generation+1)
+	// v's first segment is a placeholder that sets the log start. v.begin replaces the active segment,
+	// and v.roll(nil) seals it and returns its index entries.
 	v := newLogState(w.store.newSegment(l.ID, l.Start, 0))
 	for _, r := range l.pieces {
 		if err := w.writeHole(v, r.first, r.epoch, accepted); err != nil {
@@ -128,6 +140,7 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 // mark returns the mark that keeps a salvaged log out of service, or nil if the log is known to be
 // whole. The mark is stored as a DamageError whose Pos holds flags.
 func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
+	// old is the mark of an earlier salvage, if any. A log that has one stays marked.
 	old := l.metadata.damage
 	if old != nil && old.File != markFile {
 		old = nil
@@ -135,6 +148,8 @@ func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
 	if old == nil && l.metadata.exact && len(l.Lost) == 0 && l.prefix {
 		return nil
 	}
+	// Choose the message: each of the following reasons overrides those before it. The old mark's message
+	// is kept if the checkpoint and the journal have no new corruption.
 	d := &DamageError{File: markFile, What: "the log start offset may have changed"}
 	if l.metadata.exact {
 		d.What = "an index contradicts its segment"
@@ -172,8 +187,10 @@ func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
 	return w.store.newSegment(id, base, w.store.lastCompacted)
 }
 
-// writeHole covers the offsets from the log end up to next with segments of one gap batch
-// each. Unless the loss is accepted they get no files, so the log cannot be served.
+// writeHole covers the offsets from the log end up to next with segments of one gap batch each, since a
+// segment spans at most maxDelta offsets. The gaps continue the log's last leader epoch; epoch is used
+// only if it has none yet. Unless the loss is accepted, the whole hole becomes one segment without files,
+// so the log cannot be served.
 func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.LeaderEpoch, accepted bool) error {
 	if n := len(v.epochs); n > 0 {
 		epoch = v.epochs[n-1].Epoch
@@ -200,8 +217,8 @@ func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.
 	return nil
 }
 
-// dateGaps gives each segment without timestamps the age of the next one, so that it does
-// not delay retention.
+// dateGaps gives each gap segment, which is one batch header without a timestamp, the age of the next
+// segment, so that it does not delay retention.
 func dateGaps(segments []*segment) {
 	for i := len(segments) - 2; i >= 0; i-- {
 		if g, newest := segments[i], segments[i+1].info().Newest; g.size == record.HeaderSize && g.maxTime < 0 && newest > 0 {
@@ -210,7 +227,8 @@ func dateGaps(segments []*segment) {
 	}
 }
 
-// writePiece appends a range to the log as one sealed segment.
+// writePiece appends a range to the log as one sealed segment. A range at the start of its file stays in
+// that file, and any other is copied to a new one.
 func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
 	s := r.source
 	g := w.store.newSegment(v.log, s.seg.base, s.seg.generation)
@@ -225,6 +243,8 @@ func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
 	if err != nil {
 		return err
 	}
+	// The recorded time of the last append is still valid if the range has nothing that was appended
+	// later.
 	if s.times.modified != 0 && r.to <= s.size {
 		v.times.modified = s.times.modified
 	}

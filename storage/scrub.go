@@ -8,11 +8,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Scrub verifies about maxBytes of one segment and their index entries, starting with the
-// run that holds from. It reads from the device, whether or not the bytes were verified
-// before, and its findings do not affect other reads.
-//
-
 // Scrub verifies about maxBytes of one segment against its index, starting at the index entry that
 // covers the offset from. It bypasses the page cache and rechecks bytes that were verified before. What
 // it finds is not cached, so it does not affect other reads. next is where to continue, also after an
@@ -32,12 +27,13 @@ func (v View) Scrub(from record.Offset, maxBytes int64) (next record.Offset, rea
 	case errors.Is(err, fs.ErrNotExist):
 		err = &DamageError{File: p.seg.name(), What: err.Error()}
 	}
-	if next <= from { // the index is unusable
+	if next <= from { // no progress, as when the index is unusable: skip the rest of the segment
 		next = p.next
 	}
 	return next, readBytes, p.unlessGone(err)
 }
 
+// scrub implements Scrub within one segment. It returns from as next if it cannot tell how far it got.
 func (p part) scrub(from record.Offset, maxBytes int64) (next record.Offset, readBytes int64, err error) {
 	// The search makes many small reads, so it uses the page cache.
 	search, err := p.detachedReader(cached)
@@ -51,6 +47,8 @@ func (p part) scrub(from record.Offset, maxBytes int64) (next record.Offset, rea
 	if s.index, err = p.detachedReader(vfs.Uncached); err != nil {
 		return from, 0, err
 	}
+	// read also verifies. It fills s.buf before it does, so after corruption the range is still known,
+	// and the caller can continue behind it.
 	if _, err = s.read(maxBytes); len(s.buf) == 0 {
 		return from, 0, err
 	}

@@ -26,13 +26,14 @@ type segment struct {
 
 	// These fields are fixed when the segment is sealed. Views in which it is still active use
 	// their own copies in logState.
-	size    int64
-	next    record.Offset
-	entries int64 // in the index
-	maxTime record.Timestamp
+	size    int64            // bytes
+	next    record.Offset    // the offset after the last batch
+	entries int64            // in the index
+	maxTime record.Timestamp // the greatest timestamp of any batch
 	times   segmentTimes
 
-	// neededUntil is the checkpoint that ends the journal's references to the file.
+	// neededUntil is the number of the checkpoint after which recovery no longer reads batches from this
+	// file. Until then the journal has records that give only their positions.
 	neededUntil checkpointNumber
 
 	file  atomic.Pointer[vfs.File]
@@ -42,8 +43,8 @@ type segment struct {
 	// verified before they are first served.
 	verifyBelow int64
 
-	mu    sync.Mutex
-	found *findings // nil while there are none; most segments never have any
+	mu    sync.Mutex // guards found, and the opening of file and index
+	found *findings  // nil while there are none; most segments never have any
 
 	gone  atomic.Bool // truncated, deleted or below the log start, so reads may fail
 	dirty bool        // the next checkpoint must sync it; belongs to the log writer
@@ -66,6 +67,7 @@ type findings struct {
 	rebuilt []indexEntry  // replaces a corrupt index
 }
 
+// A span is the byte positions [from, to) of a file.
 type span struct{ from, to int64 }
 
 type corruptSpan struct {
@@ -86,6 +88,7 @@ func (s *segment) named(suffix string) string {
 	b = s.log.append(append(b, logsDir+"/"...))
 	b = append(b, '.')
 	from := len(b)
+	// Pad the base offset to 20 digits: write it after 20 zeros, and keep the last 20 characters.
 	b = strconv.AppendInt(append(b, digits...), int64(s.base), 10)
 	b = append(b[:from], b[len(b)-len(digits):]...)
 	b = strconv.AppendUint(append(b, '.'), uint64(s.generation), 10)
@@ -124,6 +127,7 @@ func (s *segment) open() (vfs.File, error) { return s.lazily(&s.file, (*segment)
 
 func (s *segment) openIndex() (vfs.File, error) { return s.lazily(&s.index, (*segment).indexName) }
 
+// lazily returns the file in *p. If there is none yet, it opens name(s) and stores it there.
 func (s *segment) lazily(p *atomic.Pointer[vfs.File], name func(*segment) string) (vfs.File, error) {
 	if f := p.Load(); f != nil {
 		return *f, nil
@@ -172,6 +176,8 @@ func (s *segment) verified(e indexEntry) (intact bool, err *DamageError) {
 			return false, b.err
 		}
 	}
+	// The batches are intact if one checked range covers all their bytes below verifyBelow. The only
+	// candidate is the first range that ends after e.pos.
 	i, _ := slices.BinarySearchFunc(f.checked, e.pos, func(c span, pos int64) int { return cmp(c.to, pos) })
 	return i < len(f.checked) && f.checked[i].from <= e.pos && min(e.end(), s.verifyBelow) <= f.checked[i].to, nil
 }
@@ -185,7 +191,7 @@ func cmp(a, b int64) int {
 	return 1
 }
 
-// setIntact records that [from, to) was verified.
+// setIntact records that [from, to) was verified, merging it with the ranges that it overlaps or touches.
 func (s *segment) setIntact(from, to int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

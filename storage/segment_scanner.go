@@ -21,7 +21,7 @@ func (s *segmentScanner) close()       { s.index = nil }
 func (s *segmentScanner) isOpen() bool { return s.index != nil }
 func (s *segmentScanner) done() bool   { return s.next == s.index.total() }
 
-// bounds returns the offset range of the last read.
+// bounds returns the offsets [from, to) of the batches that the last read covered.
 func (s *segmentScanner) bounds() (from, to record.Offset, err error) {
 	if s.done() {
 		return s.runs[0].first, s.index.next, nil
@@ -30,7 +30,9 @@ func (s *segmentScanner) bounds() (from, to record.Offset, err error) {
 	return s.runs[0].first, e.first, s.index.unlessGone(err)
 }
 
-// read returns about maxBytes of whole batches, which are valid until the next call.
+// read returns the verified batches of the next index entries, taking entries until it has at least
+// maxBytes or the segment ends. They are valid until the next call. maxBytes must be positive, and the
+// scanner must not be done.
 func (s *segmentScanner) read(maxBytes int64) ([]byte, error) {
 	p := s.index.part
 	if p.seg.gone.Load() {

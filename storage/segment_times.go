@@ -12,14 +12,16 @@ import (
 type segmentTimes struct {
 	first    record.Timestamp // of the first batch, or when it was appended if it has none
 	modified record.Timestamp // when the last batch was appended
-	horizon  record.Timestamp // earliest delete horizon of a batch
+	horizon  record.Timestamp // the earliest time at which a batch's tombstones may be removed (KIP-534)
 }
 
-// add accounts for an appended batch. The caller stamps the time if it knows it.
+// add accounts for an appended batch. It resets modified to unknown; a caller that knows the time of the
+// append then sets it with stamp.
 func (t *segmentTimes) add(header record.Batch) {
 	if t.modified = 0; t.first == 0 {
 		t.first = max(header.MaxTimestamp(), 0)
 	}
+	// A batch with the delete horizon flag holds that horizon in its base timestamp field.
 	if header.DeleteHorizon() && (t.horizon == 0 || header.BaseTimestamp() < t.horizon) {
 		t.horizon = header.BaseTimestamp()
 	}
@@ -49,14 +51,17 @@ func (s *Store) Stamp(now record.Timestamp) {
 	}
 }
 
-// aged reports whether the active segment spans too much time to take b. The
-// jitter is a hash of the segment's name, so replicas tend to roll together.
+// aged reports whether the active segment must roll before b, because b is more than segment.ms, less a
+// jitter, newer than the segment's first batch. The jitter is a hash of the segment's name, so replicas
+// tend to roll together.
 func (s *logState) aged(b record.Batch, w *Write) bool {
 	at := b.MaxTimestamp()
 	if at <= 0 {
 		at = w.Now
 	}
 	span, jitter := int64(at-s.times.first), min(w.JitterMillis, w.SegmentMillis)
+	// Do not roll if rolling by time is off, the segment or the batch is empty, or even the largest
+	// jitter would not cause it. The last test saves computing the hash for most appends.
 	if w.SegmentMillis <= 0 || s.size == 0 || b.Count() == 0 || span <= w.SegmentMillis-jitter {
 		return false
 	}
@@ -109,6 +114,8 @@ func (s *segment) info() SegmentInfo {
 	return s.times.describe(SegmentInfo{Base: s.base, Next: s.next, Bytes: s.size, Newest: s.maxTime})
 }
 
+// describe completes the times in info. If no batch has a timestamp, Newest is the time of the last
+// append.
 func (t segmentTimes) describe(info SegmentInfo) SegmentInfo {
 	if info.Newest < 0 {
 		info.Newest = t.modified

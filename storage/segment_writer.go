@@ -20,18 +20,21 @@ type segmentWriter struct {
 	store       *Store
 	state       *logState // a log whose active segment is the output
 	buffer      []byte    // the end of the output, not written yet
-	bufferBytes int64
-	written     *int64 // counts bytes written
-	unsynced    bool
+	bufferBytes int64     // the size at which add flushes buffer
+	written     *int64    // the caller's counter of bytes written
+	unsynced    bool      // flush has run since the last syncWritten
 
-	// The offsets [state.end, gapEnd) were removed and belong to gapEpoch.
+	// The offsets [state.end, gapEnd) were removed and belong to gapEpoch. closeGap will write a gap
+	// batch for them, which is a batch without records.
 	gapEnd   record.Offset
 	gapEpoch record.LeaderEpoch
 
 	changed bool             // some batch differs from its input
-	newest  record.Timestamp // of the inputs
+	newest  record.Timestamp // the greatest timestamp of the input segments
 }
 
+// newSegmentWriter returns a writer of a segment with the log and base offset of first, and a new
+// generation. buffer is an empty slice to reuse, or nil. The files are created by the first flush.
 func (s *Store) newSegmentWriter(first *segment, buffer []byte, bufferBytes int64, written *int64) *segmentWriter {
 	s.lastCompacted = (s.lastCompacted + 1) | compactedGeneration
 	state := newLogState(s.newSegment(first.log, first.base, s.lastCompacted))
@@ -45,10 +48,13 @@ func (w *segmentWriter) add(in, kept record.Batch) error {
 		w.closeGap()
 	}
 	if kept == nil {
+		// Removing a gap batch changes nothing, since closeGap writes it again, unless it merges with the
+		// removed offsets before it.
 		w.changed = w.changed || !in.IsGap() || w.gapEnd > w.state.end
 		w.gapEnd, w.gapEpoch = in.NextOffset(), in.LeaderEpoch()
 		return nil
 	}
+	// The header includes the CRC of the records, so comparing headers is enough.
 	w.changed = w.changed || !bytes.Equal(in[:record.HeaderSize], kept[:record.HeaderSize])
 	if w.append(kept); int64(len(w.buffer)) < w.bufferBytes {
 		return nil
@@ -64,6 +70,7 @@ func (w *segmentWriter) closeGap() {
 	}
 }
 
+// append buffers a batch as it is, and updates the output's index entries, size and end offset.
 func (w *segmentWriter) append(b record.Batch) {
 	s := w.state
 	s.run.add(b, s.size)
@@ -71,10 +78,12 @@ func (w *segmentWriter) append(b record.Batch) {
 	w.buffer = append(w.buffer, b...)
 }
 
-// consumed notes that all batches of an input were added.
+// consumed notes that all batches of an input segment were added. finish uses the newest timestamp of the
+// inputs for the output's unknown append times.
 func (w *segmentWriter) consumed(in *segment) { w.newest = max(w.newest, in.info().Newest) }
 
-// differsFrom reports whether the output is anything but a copy of its last input.
+// differsFrom reports whether the output is anything but a copy of its last input: a batch has changed,
+// earlier inputs were merged in, or the earliest delete horizon differs.
 func (w *segmentWriter) differsFrom(last *segment) bool {
 	return w.changed || last.base != w.state.start || last.times.horizon != w.state.times.horizon
 }
@@ -93,6 +102,7 @@ func (w *segmentWriter) flush() error {
 	return nil
 }
 
+// write writes b at pos of the output's segment or index file, which it creates if necessary.
 func (w *segmentWriter) write(file *atomic.Pointer[vfs.File], name string, b []byte, pos int64) error {
 	if len(b) == 0 {
 		return nil

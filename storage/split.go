@@ -26,11 +26,13 @@ const (
 	maxFolioBytes = 2 << 20
 )
 
-// A split is a copy of the end of a log's first segment. No log refers to it before Store.Split.
+// A split holds the copy that CopyTail has made of the end of a log's first segment. No log refers to the
+// copy before Store.Split.
 type split struct {
 	input  *segment
 	output *segmentWriter
-	// The input keeps its first entries runs, and last is the index entry of the last of them.
+	// entries is how many index entries the input keeps, and last is the last of those. The batches of
+	// all later entries are copied to output.
 	last    indexEntry
 	entries int64
 	align   int64 // the input file is truncated to a multiple of it
@@ -52,6 +54,7 @@ func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress Compacti
 	assert.That(s.split == nil, "storage: a split begins before the last has ended")
 	p := v.s.part(0)
 	sp, err := planSplit(p, v.s.start, maxBytes, urgent)
+	// Either planning has failed, or no split is needed and err is nil.
 	if sp == nil {
 		return progress, err
 	}
@@ -62,6 +65,7 @@ func (s *Store) CopyTail(v View, maxBytes int64, urgent bool) (progress Compacti
 	if !errors.Is(err, ErrGone) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !errors.As(err, new(*DamageError)) {
 		return progress, s.fail(err)
 	}
+	// The store survives this error, unless the partial output cannot be removed: fail(nil) does nothing.
 	if sp.output != nil {
 		if failed := s.fail(sp.output.remove()); failed != nil {
 			err = failed
@@ -78,12 +82,16 @@ func planSplit(p part, start record.Offset, maxBytes int64, urgent bool) (*split
 	if err != nil {
 		return nil, unreadable(p.unlessGone(err))
 	}
+	// e is the index entry that covers the log start offset, so all bytes before it are deleted records.
 	switch deleted, retained := e.pos, p.size-e.pos; {
 	case deleted == 0, !urgent && retained > splitCostRatio*deleted:
 		return nil, nil
-	case retained/maxSplitSteps >= maxBytes:
+	case retained/maxSplitSteps >= maxBytes: // steps of maxBytes would make too many segments
 		return nil, fmt.Errorf("too little space to copy the %d retained bytes of %s: %w", retained, p.seg.name(), ErrNoSpace)
 	}
+	// Split at the first entry from which the rest of the segment fits in maxBytes, but copy at least one
+	// entry, and none that is wholly deleted. align is maxBytes rounded down to a power of two, and at
+	// most maxFolioBytes.
 	at, _, err := ix.firstWhere(func(e indexEntry) bool { return p.size-e.pos <= maxBytes })
 	sp := &split{input: p.seg, entries: max(min(at, ix.total()-1), first), align: min(int64(1)<<(bits.Len64(uint64(maxBytes))-1), maxFolioBytes)}
 	if err == nil {
@@ -95,7 +103,7 @@ func planSplit(p part, start record.Offset, maxBytes int64, urgent bool) (*split
 	return sp, nil
 }
 
-// copy verifies the runs that follow sp.last, and makes a durable segment of them.
+// copy verifies the batches after the entry sp.last, and makes a durable segment of them.
 func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
 	scanner := segmentScanner{index: p.reader(), next: sp.entries}
 	for synced := int64(0); !scanner.done(); {
@@ -103,6 +111,7 @@ func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
 		if err != nil {
 			return unreadable(err)
 		}
+		// The output is created after the first read, which yields its base offset.
 		if progress.ReadBytes += int64(len(buf)); sp.output == nil {
 			sp.output = s.newSegmentWriter(&segment{log: p.seg.log, base: scanner.runs[0].first}, nil, readAheadBytes, &progress.WrittenBytes)
 		}
@@ -120,7 +129,7 @@ func (sp *split) copy(s *Store, p part, progress *CompactionProgress) error {
 			}
 		}
 	}
-	sp.output.consumed(p.seg)
+	sp.output.consumed(p.seg) // unknown append times are taken from the input
 	_, err := sp.output.finish()
 	return err
 }
@@ -168,6 +177,7 @@ func (s *Store) Split() (View, error) {
 func (s *Store) commitSplit(sp *split) (head *segment, err error) {
 	in, tail := sp.input, sp.output.state.active
 	l := s.logs[in.log]
+	// Since CopyTail, the log may have been deleted or found corrupt, or its first segment replaced.
 	if l == nil || l.view.damage != nil || len(l.view.segments) == 0 || l.view.segments[0] != in {
 		return nil, fmt.Errorf("split %s: %w", in.name(), ErrGone)
 	}
@@ -183,7 +193,7 @@ func (s *Store) commitSplit(sp *split) (head *segment, err error) {
 	// The lock keeps a concurrent FinishCheckpoint from taking this checkpoint and its outcome.
 	s.finishing.Lock()
 	defer s.finishing.Unlock()
-	l.view, s.upgraded = &after, true
+	l.view, s.upgraded = &after, true // as after a compaction, checkpoints use the newest format
 	if err = s.BeginCheckpoint(nil); err == nil {
 		err = s.finishBegun()
 	}
@@ -193,8 +203,8 @@ func (s *Store) commitSplit(sp *split) (head *segment, err error) {
 	return head, err
 }
 
-// shorten truncates a segment's files to its size, rounded up to align. Recovery repeats the
-// truncation, so it needs no sync.
+// shorten truncates a segment's file to its size, rounded up to align (see maxFolioBytes), and its index
+// to its entries. Recovery repeats the truncation, so it needs no sync.
 func shorten(g *segment, align int64) error {
 	if err := truncateFile(g.open, (g.size+align-1)/align*align); err != nil {
 		return fmt.Errorf("truncate %s: %w", g.name(), err)

@@ -46,6 +46,7 @@ func (l *Log) rareState() rareLogState {
 	return *l.rare
 }
 
+// setRareState replaces both rare fields. It allocates nothing if both are nil.
 func (l *Log) setRareState(deleted []byte, mark *logMark) {
 	if l.rare = nil; deleted != nil || mark != nil {
 		l.rare = &rareLogState{deleted, mark}
@@ -117,18 +118,18 @@ type Store struct {
 	// Such a log is not in logs, and may be created by an append only at that offset.
 	failedFirstAppends map[LogID]record.Offset
 
-	// unsynced holds the logs that may have unsynced extents, each with the checkpoint that will
-	// sync the last of them.
+	// unsynced holds the logs that may have batches that are neither synced nor copied to the journal
+	// (see unsynced.go), each with the checkpoint that will sync the last of them.
 	unsynced map[LogID]checkpointNumber
 
-	upgraded        bool // checkpoints use the newest format; never reset
-	lastBegun       checkpointNumber
-	checkpointBytes int64 // size of the last checkpoint begun
+	upgraded        bool             // checkpoints use the newest format; never reset
+	lastBegun       checkpointNumber // the last checkpoint begun, which may not be durable yet
+	checkpointBytes int64            // size of the last checkpoint begun
 
 	// Owned by the caller of Compact, Swap and StopCompaction.
-	pass          *pass
+	pass          *pass // the compaction in progress, or nil
 	cleaner       cleaner.Cleaner
-	lastCompacted uint32 // generation of the last segment written by compaction
+	lastCompacted uint32 // generation of the last segment written by a segmentWriter
 
 	rewrite *rewrite // owned by the caller of Rewrite, SwapRewrite and StopRewrite
 	split   *split   // owned by the caller of CopyTail and Split
@@ -145,7 +146,7 @@ type Store struct {
 	failed    error
 	begun     *pendingCheckpoint // waits for FinishCheckpoint, or nil
 	abandoned *pendingCheckpoint // hit a full disk; the next checkpoint inherits its work
-	finished  bool               // the last attempt to finish one succeeded; reset when one begins
+	finished  bool               // the last attempt to finish a checkpoint succeeded; reset when one begins
 
 	lastFinished checkpointNumber // the last durable checkpoint; at most lastBegun
 }

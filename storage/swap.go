@@ -7,12 +7,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// swap commits sw to the journal and installs it in the log. It takes over or discards p's output.
+// A swap is a pending replacement of consecutive sealed segments (the inputs) by one new segment. It is
+// prepared by a pass, which is one compaction of a log, or by a repair.
 type swap struct {
-	segment    *segment // replaces the segments in its range; nil if they are unchanged
-	last       *segment // the last input
-	generation uint32   // of the log when the pass began
-	state      Compaction
+	segment    *segment   // replaces the segments in its range; nil if they are unchanged
+	last       *segment   // the last input
+	generation uint32     // of the log when the pass began
+	state      Compaction // how far the output is compacted; merged into the log's state
 }
 
 // Swap durably replaces segments by the output of the last compaction step, with one journal group.
@@ -37,6 +38,8 @@ func (s *Store) Swap() (View, error) {
 	return view, err
 }
 
+// swap commits sw to the journal and installs it in the log. On success p's output belongs to the log, or
+// has been removed because it is no longer needed. After an error the caller must discard it.
 func (s *Store) swap(p *pass, sw *swap) (View, error) {
 	id := sw.last.log
 	l := s.logs[id]
@@ -45,7 +48,7 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 		return View{}, fmt.Errorf("compact log %s: %w", id, ErrGone)
 	}
 	if sw.last.gone.Load() { // the log start has passed the whole output
-		return View{l.view}, s.fail(p.discardOutput())
+		return View{l.view}, s.fail(p.discardOutput()) // not an error, unless the removal fails
 	}
 	after := *l.view
 	after.compaction = after.compaction.merged(sw.state)
@@ -59,17 +62,17 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 			offset: g.next, entries: g.entries, maxTime: g.maxTime, times: g.times,
 		})
 	}
-	// These syncs also cover the superseding records of a log that is not synced on
-	// append, so a crash cannot lose both the old and the new value of a key.
+	// First sync the log's unsynced batches. They may be the newer records for whose sake older ones were
+	// removed, and a crash must not lose both the old and the new value of a key.
 	var syncs segmentSyncs
 	syncs.add(s, l.view, l.view.end)
 	if err := s.syncAndCommitRecords(&syncs, records...); err != nil {
 		return View{}, s.failUnlessFull(err)
 	}
 	assert.Reached("storage: log compacted")
-	p.takeOutput()
+	p.takeOutput() // the log owns the files now, so the pass must not remove them
 	s.drop(dropped)
-	l.view, s.upgraded = &after, true
+	l.view, s.upgraded = &after, true // only the newest checkpoint format has the compaction state
 	return View{l.view}, nil
 }
 
@@ -91,9 +94,10 @@ func (s *logState) replace(g *segment) (dropped []*segment) {
 // to replace may be unknown, and the record is skipped.
 func (r *replay) replace(l *replayed, rec logRecord) error {
 	g := r.s.newSegment(rec.log, rec.base, rec.generation)
+	// In this kind of record, pos is the segment's size and offset is its end.
 	g.size, g.verifyBelow, g.next, g.entries, g.maxTime, g.times = rec.pos, rec.pos, rec.offset, rec.entries, rec.maxTime, rec.times
 	switch {
-	case len(l.view.replace(g)) > 0:
+	case len(l.view.replace(g)) > 0: // replace has installed g
 	case l.hole != nil:
 		l.skipped = append(l.skipped, rec.base)
 	default:

@@ -93,14 +93,18 @@ func (l *Log) advanceStart(after *logState, deleted []byte) {
 	}
 }
 
-// planTruncate returns the journal record for a truncation to end. A truncation to the log end
-// offset only seals the active segment.
+// planTruncate returns the journal record for a truncation to end, and changes nothing. The record's
+// offset is the new log end, which is below end if end lies inside a batch. If a segment must be
+// shortened, cut is set, and the record has that segment's base, generation and new size (pos), the
+// number of index entries that it keeps, and the last of them. A truncation to the log end offset only
+// seals the active segment.
 func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 	r := logRecord{kind: kindTruncate, place: place{log: s.log}, offset: end, next: s.generation + 1}
 	if end <= s.start {
 		return r, nil // the log becomes empty and starts at end
 	}
 	p := s.find(end)
+	// At a segment boundary, only whole segments are removed.
 	if p.seg.base == end {
 		return r, nil
 	}
@@ -109,11 +113,12 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 	if err != nil {
 		return r, p.unlessGone(err)
 	}
-	// Verify the run even if it was verified before, because a truncation cannot be undone.
+	// Verify the batches of this index entry even if they were verified before, because a truncation
+	// cannot be undone.
 	if err := p.check(e); err != nil {
 		return r, err
 	}
-	var last indexEntry
+	var last indexEntry // the entry before e, if any
 	if i > 0 {
 		if last, err = ix.entry(i - 1); err != nil {
 			return r, err
@@ -148,9 +153,11 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 	if kept.batches > 0 {
 		r.entries, r.last = i+1, kept.finished(w.pos, maxTime)
 	}
+	// If the segment's first batch is removed, the whole segment is dropped instead of shortened.
 	if r.cut = w.pos > 0; !r.cut {
 		r.base, r.generation, r.entries, r.last = 0, 0, 0, indexEntry{}
 	}
+	// The first removed batch holds the log start offset, so the log becomes empty and keeps that start.
 	if r.offset <= s.start {
 		return logRecord{kind: kindTruncate, place: place{log: s.log}, offset: s.start, next: r.next}, nil
 	}
@@ -161,6 +168,8 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 // entries may be overwritten later. It runs before the journal record is written, so that a full
 // disk cannot interrupt a committed truncation.
 func (s *Store) prepareTruncate(v *logState, r logRecord) error {
+	// The file can be too short only if the active segment is shortened and keeps entries that are still
+	// in memory. v.indexed is the number of entries in the file, and v.pending holds the following ones.
 	if !r.cut || r.base != v.active.base || r.entries <= v.indexed {
 		return nil
 	}
@@ -169,7 +178,8 @@ func (s *Store) prepareTruncate(v *logState, r logRecord) error {
 	return s.writeIndex(v.active, v.indexed, entries)
 }
 
-// truncateFiles truncates a segment and its index to the sizes in kept.
+// truncateFiles truncates a segment and its index to the sizes in kept, and rewrites the last index
+// entry, which may now cover fewer batches.
 func (s *Store) truncateFiles(kept *segment, r logRecord) error {
 	f, err := kept.open()
 	if err != nil {
@@ -207,15 +217,18 @@ func (s *logState) truncated(r logRecord) (after *logState, dropped []*segment, 
 		case r.cut && p.seg.base == r.base && p.seg.generation == r.generation:
 			cut = p.seg
 			a.segments = append(a.segments, cut.truncatedTo(r.pos, r.offset, r.entries, r.last.maxTime, p.times))
+		// Keep a segment that is not empty, lies wholly below the new end, and has retained offsets.
 		case p.size > 0 && p.next <= r.offset && p.next > a.start:
 			a.segments = append(a.segments, p.seg)
 		default:
 			dropped = append(dropped, p.seg)
 		}
 	}
+	// p is the old active segment. It must have been dropped or replaced by a sealed one.
 	if p := s.part(len(s.segments)); len(a.segments) > 0 && a.segments[len(a.segments)-1] == p.seg {
 		assert.That(false, "storage: truncation removes nothing")
 	}
+	// The log continues in a new, empty active segment.
 	a.begin(&segment{volume: s.active.volume, log: s.log, base: r.offset, generation: r.next})
 	return &a, dropped, cut
 }

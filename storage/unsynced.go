@@ -15,7 +15,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// unsyncedSegments returns the unsynced segments of a log that begin below end.
+// unsyncedSegments returns the segments of a log that begin below end and have unsynced extents. A
+// segment's unsynced flag no longer counts once the checkpoint neededUntil, which syncs it, is durable.
 func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*segment) {
 	if _, ok := s.unsynced[v.log]; !ok {
 		return nil
@@ -53,6 +54,7 @@ func (s *Store) syncAndCommitRecords(y *segmentSyncs, records ...logRecord) erro
 	if err == nil {
 		err = s.fs.SyncFiles(files)
 	}
+	// A new segment survives a crash only if its directory entry is synced too.
 	if err == nil && s.logsDirDirty {
 		err, s.logsDirDirty = s.fs.SyncDir(logsDir), false
 	}
@@ -87,6 +89,7 @@ func (s *Store) Flush() error {
 	return s.fail(s.flush())
 }
 
+// flush syncs all unsynced extents, and then the journal.
 func (s *Store) flush() error {
 	var syncs segmentSyncs
 	for _, id := range sortedIDs(s.unsynced) {
@@ -95,7 +98,8 @@ func (s *Store) flush() error {
 		}
 	}
 	if len(syncs.segments) > 0 {
-		// The segments are synced even if the journal has no space for the records.
+		// On ErrNoSpace the segments were synced, and only the records that say so are missing. The flush
+		// then still succeeds if the journal can be synced.
 		if err := s.syncAndCommitRecords(&syncs); !errors.Is(err, ErrNoSpace) {
 			clear(s.unsynced)
 			return err
@@ -104,7 +108,7 @@ func (s *Store) flush() error {
 	return s.journal.Sync()
 }
 
-// noteUnsynced remembers an unsynced extent during replay.
+// noteUnsynced remembers, during replay, the position of the first unsynced extent in each segment.
 func (l *replayed) noteUnsynced(rec logRecord) {
 	if l.unsyncedFrom == nil {
 		l.unsyncedFrom = map[segmentKey]int64{}
@@ -115,12 +119,15 @@ func (l *replayed) noteUnsynced(rec logRecord) {
 	}
 }
 
-// noteSynced applies what a record proves about the syncs of the log's earlier extents.
+// noteSynced applies what a record proves about the syncs of the log's earlier extents. l.tailLost says
+// that replay has found an invalid unsynced extent, in the segment with the base offset l.lostSegment,
+// and will end the log there. If the extent was synced after all, a power failure does not explain its
+// loss: tailLost is cleared, and the log counts as corrupt.
 func (l *replayed) noteSynced(rec logRecord) {
 	switch rec.kind {
-	case kindBatches, kindExtent:
+	case kindBatches, kindExtent: // these are written only after all earlier extents are synced
 		l.tailLost, l.unsyncedFrom = false, nil
-	case kindSynced:
+	case kindSynced: // the segments that begin below rec.offset were synced
 		l.tailLost = l.tailLost && rec.offset <= l.lostSegment
 		maps.DeleteFunc(l.unsyncedFrom, func(k segmentKey, _ int64) bool { return k.base < int64(rec.offset) })
 	}
@@ -156,7 +163,7 @@ func (r *replay) recoverUnsynced() error {
 		if err := r.s.applyTruncate(l.Log, rec); err != nil {
 			return err
 		}
-		l.trimAfter()
+		l.trimAfter() // do not report the truncated batches in RecoveredLog.After
 	}
 	if len(r.s.unsynced) == 0 {
 		return nil
@@ -164,8 +171,9 @@ func (r *replay) recoverUnsynced() error {
 	return r.s.flush()
 }
 
-// rewriteExtents writes a log's unsynced extents again, because a failed sync may have left
-// unwritten pages marked clean. It returns the truncation record for a lost tail.
+// rewriteExtents writes a log's unsynced extents again, because a failed sync may have left unwritten
+// pages marked clean. If the log has lost an extent (l.tailLost), it also prepares the truncation to that
+// extent's first offset, and returns the journal record for it.
 func (r *replay) rewriteExtents(l *replayed) (truncation logRecord, err error) {
 	for i := 0; i < l.view.parts() && len(l.unsyncedFrom) > 0; i++ {
 		p := l.view.part(i)
@@ -207,7 +215,9 @@ func (s *Store) rewriteFrom(p part, pos int64) error {
 	return nil
 }
 
-// trackUnsynced updates the unsynced flags of a log's segments after its stage was written.
+// trackUnsynced updates the unsynced flags of a log's segments after a commit group has written st, its
+// changes to that log. Either the append is an unsynced extent, which marks every segment that it wrote
+// to, or the group also syncs the segments with earlier unsynced extents (st.earlier).
 func (s *Store) trackUnsynced(st *stage) {
 	if st.kind(s.cfg.LargeAppend) == kindUnsynced {
 		for _, p := range st.pieces {
@@ -221,6 +231,7 @@ func (s *Store) trackUnsynced(st *stage) {
 	delete(s.unsynced, st.next.log)
 }
 
+// markUnsynced records that g has an unsynced extent, which the next checkpoint to begin will sync.
 func (s *Store) markUnsynced(g *segment) {
 	g.unsynced, g.neededUntil = true, s.lastBegun+1
 	s.unsynced[g.log] = g.neededUntil

@@ -36,6 +36,7 @@ func (r *indexReader) verifyThrough(i int64, first indexEntry, last int64) (inde
 	if err != nil {
 		return e, err
 	}
+	// Fast path: look up all the runs as one byte range.
 	if intact, _ := r.seg.verified(indexEntry{pos: first.pos, len: e.end() - first.pos}); intact {
 		return e, nil
 	}
@@ -50,10 +51,12 @@ func (r *indexReader) verifyRange(from, to int64) error {
 		if err != nil {
 			return err
 		}
-		if e.pos >= r.seg.verifyBelow {
+		if e.pos >= r.seg.verifyBelow { // this process wrote the rest of the segment
 			break
 		}
 		intact, corrupt := r.seg.verified(e)
+		// Verify the collected runs if e cannot join their read: its state is already known, it is not
+		// adjacent, or the read would exceed verifyBytes.
 		if n := len(runs); n > 0 && (intact || corrupt != nil || e.pos != runs[n-1].end() || e.end()-runs[0].pos > verifyBytes) {
 			if err := r.verifyRuns(runs); err != nil {
 				return err
@@ -103,7 +106,9 @@ func (p part) check(runs ...indexEntry) error {
 	return nil
 }
 
-// checkBytes compares the bytes of a run with its entry.
+// checkBytes compares the bytes of a run with its entry. Each batch must have a valid CRC and continue
+// the offsets. The entry's checksum covers each batch's frame, the leading header fields that the batch's
+// CRC omits. Corruption is also recorded in the segment, so that later reads fail at once.
 func (p part) checkBytes(e indexEntry, buf []byte) (err error) {
 	frames, next, count := uint32(0), e.first, uint32(0)
 	for rest := buf; len(rest) > 0; count++ {

@@ -47,8 +47,8 @@ func (v View) Size() int64 {
 	return n
 }
 
-// Find is Read for the most recent batches. It does no I/O, and reports false if the result cannot
-// be determined from memory.
+// Find is like Read, but does no I/O. It reports false if the result cannot be determined from memory,
+// which has the positions of only the most recent batches. The caller must then use Read.
 func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 	s := v.s
 	if s == nil || s.damage != nil || from < s.start || from > s.end {
@@ -57,6 +57,8 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 	if from == s.end || from >= limit {
 		return Region{}, true
 	}
+	// s.tail lists the last batches of the active segment, each by its base offset relative to the
+	// segment's (delta) and its position. i is the batch that holds from, or -1 if that is older.
 	base := s.active.base
 	i := sort.Search(len(s.tail), func(i int) bool { return base+record.Offset(s.tail[i].delta) > from }) - 1
 	file := s.active.file.Load()
@@ -66,6 +68,8 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 	start := int64(s.tail[i].pos)
 	r := Region{Log: s.log, File: *file, Pos: start}
 	for k := i; k < len(s.tail); k++ {
+		// Batch k ends where the following one begins, or with the segment. It is added if it is within
+		// limit and maxBytes, except that the first batch may exceed maxBytes.
 		next, end := s.end, s.size
 		if k+1 < len(s.tail) {
 			next, end = base+record.Offset(s.tail[k+1].delta), int64(s.tail[k+1].pos)
@@ -139,6 +143,7 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	}
 	r := Region{Log: p.seg.log, File: f, Pos: w.pos, Len: size}
 	w.pos += size
+	// last is the last run that ends within both maxBytes and limit, or i-1 if not even run i does.
 	last, err := ix.lastWithin(i, r.Pos+maxBytes, limit)
 	if err != nil {
 		return Region{}, err
@@ -155,7 +160,7 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 		if e, err = ix.entry(i); err != nil {
 			return Region{}, err
 		}
-		if e.batches == 1 { // its only batch does not fit
+		if e.batches == 1 { // this run does not fit, and has no smaller part to add
 			return r, nil
 		}
 		w.pos, w.end = e.pos, e.end()
@@ -166,6 +171,7 @@ func (p part) read(from, limit record.Offset, maxBytes int64) (Region, error) {
 // extend grows r by the batches of the run e that fit, starting at w's position.
 func (p part) extend(r Region, w walker, e indexEntry, limit record.Offset, maxBytes int64) (Region, error) {
 	for w.pos < e.end() {
+		// If not even a header fits, stop without reading or verifying the run.
 		if r.Pos+maxBytes < w.pos+record.HeaderSize {
 			break
 		}
@@ -258,6 +264,7 @@ func (p part) each(from record.Offset, whole bool, f func(record.Batch) (bool, e
 		}
 		for w.end = e.end(); w.pos < w.end; {
 			h, size, err := w.header()
+			// A control batch is always read whole, because its record holds the transaction marker.
 			if err == nil && h.Control() {
 				h, err = w.verified()
 			} else if err == nil && whole && h.NextOffset() > from {

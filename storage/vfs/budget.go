@@ -106,7 +106,8 @@ func (b *budgetFS) open(name string, open func(string) (File, error)) (File, err
 		u = &usage{refs: 1}
 		b.files[name] = u
 	}
-	if u.refs == 1 { // no write can be in progress
+	// If only the name refers to the file, no write is in progress, and the measured size is current.
+	if u.refs == 1 {
 		b.charge(u, size)
 	}
 	u.refs++
@@ -165,8 +166,8 @@ func (b *budgetFS) unref(u *usage) {
 	}
 }
 
-// charge sets the length of a file. An overdraft ends once there is room to
-// work within the budget.
+// charge sets the length of a file. An overdraft ends once a tenth of the budget is free, or
+// overdraftBytes if that is less, so that there is room to work. The caller holds mu.
 func (b *budgetFS) charge(u *usage, bytes int64) {
 	b.used += bytes - u.bytes
 	u.bytes = bytes
@@ -175,6 +176,7 @@ func (b *budgetFS) charge(u *usage, bytes int64) {
 	}
 }
 
+// A budgetFile charges the growth of a file to its budgetFS.
 type budgetFile struct {
 	File
 	fs    *budgetFS
@@ -188,6 +190,7 @@ func (f *budgetFile) WriteAt(p []byte, off int64) (int, error) {
 	}
 	n, err := f.File.WriteAt(p, off)
 	if err != nil {
+		// Give back the part of the reservation that the failed write did not use.
 		f.resize(max(before, min(off, before)+int64(n)))
 	}
 	return n, err

@@ -30,17 +30,18 @@ type Cache struct {
 	mu sync.Mutex
 	// changed is broadcast when a slot, a descriptor or a name is released.
 	changed sync.Cond
-	// entries holds the files that have both a name and a handle.
+	// entries holds the files that have both a name and a handle. An entry is the state that all handles
+	// of one file share.
 	entries map[string]*entry
-	// dirs counts the entries below each directory.
+	// dirs counts the entries below each directory, so that Rename can reject a directory that has any.
 	dirs map[string]int
 	// locked holds the names being opened, removed or renamed.
 	locked map[string]bool
 	// idle is the sentinel of the ring of entries that are open but not pinned, that is, not in use by
 	// a call. idle.next is the least recently used.
 	idle entry
-	// slots counts the descriptors in use, including those being opened or closed. It is at most
-	// maxOpen.
+	// slots counts the descriptors in use, including those being opened or closed: each takes one slot.
+	// It is at most maxOpen.
 	slots int
 	// closes counts the descriptors closed so far.
 	closes uint64
@@ -117,7 +118,7 @@ func (c *Cache) newEntry(name string, open func(string) (File, error)) (File, er
 	}
 	c.dropName(name) // there is an entry only if another process removed its file
 	c.bind(e, name)
-	c.unpin(e)
+	c.unpin(e) // openFile has pinned it
 	return &handle{cache: c, entry: e}, nil
 }
 
@@ -163,8 +164,8 @@ func (c *Cache) List(dir string) (names []string, err error) {
 	return names, err
 }
 
-// lockNames locks mu and two names, which may be equal. The names stay locked
-// while mu is released for I/O, so that no handle reopens a name whose file is
+// lockNames locks mu and two names, which may be equal, and returns the function that unlocks all three.
+// The names stay locked while mu is released for I/O, so that no handle reopens a name whose file is
 // changing.
 func (c *Cache) lockNames(a, b string) (unlock func()) {
 	c.mu.Lock()

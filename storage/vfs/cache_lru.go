@@ -11,7 +11,8 @@ import (
 // The methods in this file are called with Cache.mu held. They release it
 // while they wait or do I/O.
 
-// entry is the state that all handles of one file share.
+// entry is the state that all handles of one file share. It is pinned while a call uses its descriptor,
+// and idle if it has a descriptor but no pin. Only idle descriptors are evicted.
 type entry struct {
 	name string
 	// file is the descriptor, or nil. It does not change while pins > 0.
@@ -23,8 +24,8 @@ type entry struct {
 	// written 2^32 times.
 	writes, clean uint32
 
-	handles int32
-	pins    uint16 // small, because every segment file has an entry
+	handles int32  // handles that are not closed
+	pins    uint16 // calls using file; small, because every segment file has an entry
 	closing bool   // the previous descriptor is being closed
 	dropped bool   // the file was removed, or its last handle closed
 }
@@ -42,10 +43,11 @@ func (e *entry) unlink() {
 	}
 }
 
-// pin opens h's file if necessary and keeps it open until unpin. To avoid
-// deadlock, a caller that already holds a pin must not wait for other callers;
-// it gets errWouldWait instead.
+// pin opens h's file if necessary and keeps it open until unpin. To avoid deadlock, a caller that already
+// holds a pin must not wait for other callers. It passes false for wait, and gets errWouldWait instead.
 func (c *Cache) pin(h *handle, wait bool) error {
+	// No case applies while another call opens, closes, removes or renames the file, or pins is at its
+	// maximum. The loop then waits for a change and tries again.
 	for e := h.entry; ; c.changed.Wait() {
 		switch {
 		case h.closed || c.closed:
@@ -68,6 +70,8 @@ func (c *Cache) pin(h *handle, wait bool) error {
 	}
 }
 
+// unpin releases a pin. After the last one, e becomes the most recently used idle entry, or is closed if
+// it was dropped.
 func (c *Cache) unpin(e *entry) {
 	if e.pins--; e.pins > 0 {
 		return
@@ -94,9 +98,9 @@ func (c *Cache) openFile(e *entry, name string, open func(string) (File, error),
 	return err
 }
 
-// takeSlot runs open, which needs one descriptor, and keeps the slot if it
-// succeeds. If the process or the system is out of descriptors, it gives up one
-// of its own and retries, until it has none left.
+// takeSlot reserves one of the Cache's maxOpen descriptors (a slot), runs open, and keeps the slot if
+// that succeeds. If no slot is free, or the process or the system is out of descriptors, it evicts the
+// least recently used idle descriptor and retries. If none is idle, it waits, or returns errWouldWait.
 func (c *Cache) takeSlot(wait bool, open func() error) error {
 	for !c.closed {
 		if c.slots < c.maxOpen {
@@ -114,7 +118,7 @@ func (c *Cache) takeSlot(wait bool, open func() error) error {
 			case c.closes != closes:
 				// Another descriptor was closed during the attempt, so a retry may succeed.
 				continue
-			case c.slots == 0:
+			case c.slots == 0: // the Cache has no descriptor to give up
 				return err
 			}
 		}
@@ -161,7 +165,7 @@ func (c *Cache) evict(e *entry) {
 	}
 }
 
-// closeFile closes the descriptor of an unpinned entry.
+// closeFile closes the descriptor of an unpinned entry. If dirty is set, it first writes back the data.
 func (c *Cache) closeFile(e *entry, dirty bool) error {
 	f := e.file
 	e.unlink()

@@ -5,7 +5,7 @@ import "cmp"
 // syncTarget is a file being synced, and the writes that the sync covers.
 type syncTarget struct {
 	entry  *entry
-	writes uint32
+	writes uint32 // entry.writes before the sync began
 }
 
 // SyncDir implements FS.
@@ -43,6 +43,7 @@ func (c *Cache) SyncFiles(files []File) error {
 func (c *Cache) pinPrefix(files []File) (pinned []syncTarget, n int, err error) {
 	for i, f := range files {
 		h := f.(*handle)
+		// The second argument lets pin wait for a descriptor only while this call holds none.
 		switch err := c.pin(h, len(pinned) == 0); err {
 		case nil:
 			pinned = append(pinned, syncTarget{h.entry, h.entry.writes})

@@ -1,5 +1,9 @@
 package vfs
 
+// This file syncs files of the operating system. To write back is to send dirty pages to the device
+// without making them durable (sync_file_range). A file's backlog is the bytes written to it since its
+// last sync began.
+
 import (
 	"errors"
 	"os"
@@ -70,6 +74,7 @@ func (s *osFS) SyncFiles(files []File) error {
 			return err
 		}
 	}
+	// There is one worker per element of errs. Worker w syncs every len(errs)-th file, starting at w.
 	errs := make([]error, min(len(files), maxParallelSyncs))
 	var wg sync.WaitGroup
 	for w := range errs {
@@ -83,6 +88,8 @@ func (s *osFS) SyncFiles(files []File) error {
 	return errors.Join(errs...)
 }
 
+// writeBackAll writes the files back, maxParallelSyncs at a time: it starts them all and then waits for
+// each. A range of 0, 0 means the whole file.
 func writeBackAll(files []File) error {
 	for chunk := range slices.Chunk(files, maxParallelSyncs) {
 		for _, f := range chunk {
@@ -146,6 +153,8 @@ func syncBacklogs(files []File) (rest []File, err error) {
 		return files, nil
 	}
 	for _, f := range files {
+		// Leave a file to the caller if its backlog is at most one step, or a small share of the total.
+		// Fewer than maxPacedFiles files can have a larger share.
 		if backlogOf(f) <= max(stepBytes, total/maxPacedFiles) {
 			rest = append(rest, f)
 			continue
@@ -167,9 +176,11 @@ func backlogOf(f File) int64 {
 	return 0
 }
 
-// drain writes the backlog back in steps, and then what was appended meanwhile, for as long
-// as that at least halves the backlog.
+// drain writes the backlog back in steps of stepBytes, so that the following sync has little left to do.
+// It repeats that for what was appended meanwhile, until at most one step remains or a round fails to
+// halve the backlog.
 func (o *osFile) drain() error {
+	// limit is the largest backlog that is worth another round. Its initial value admits the first round.
 	for limit := o.backlog.Load() * 2; ; {
 		size := o.backlog.Swap(0)
 		if size <= stepBytes || size > limit {
@@ -177,6 +188,7 @@ func (o *osFile) drain() error {
 		}
 		end := o.writeEnd.Load()
 		for pos := max(end-size, 0); pos < end; pos += stepBytes {
+			// Start this step and the next, but wait only for this one, so that the device stays busy.
 			startWriteBack(o.f, pos, 2*stepBytes)
 			if err := o.writeBackRange(pos, stepBytes); err != nil {
 				return err
