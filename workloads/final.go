@@ -14,9 +14,10 @@ type FinalRead struct {
 	parts    []finalPartition
 }
 
+// finalPartition is the progress of reading one partition.
 type finalPartition struct {
-	log   history.Log
-	next  history.Offset
+	log   history.Log    // Start and End are NoOffset until they have been listed, in that order
+	next  history.Offset // the next offset to read
 	owner history.Client // the client with an operation in flight, or -1
 	done  bool
 }
@@ -78,6 +79,7 @@ func (p *finalPartition) applyResult(op Op, r Result) {
 		p.log.End = r.End
 	case Read:
 		if r.OutOfRange {
+			// The log start offset has overtaken the read, so begin again.
 			p.log.Start, p.log.End, p.log.Records = history.NoOffset, history.NoOffset, nil
 			return
 		}

@@ -173,9 +173,11 @@ func (w *Workload) drawDeletion(c *client, rng *rand.Rand) workloads.Op {
 	p := w.config.Partitions[c.partition]
 	switch dice := rng.IntN(1000); {
 	case dice < w.config.DeleteAllPerMille:
-		return workloads.DeleteRecords{Partition: p, Below: history.NoOffset}
+		return workloads.DeleteRecords{Partition: p, Below: history.NoOffset} // up to the high watermark
 	case dice < w.config.DeleteAllPerMille+w.config.DeletePerMille:
 		start := w.starts[c.partition]
+		// Choose an offset from the log start to one past the highest that was read, so that some
+		// deletions may be out of range. The minimum of two draws favours short prefixes.
 		room := max(w.readEnds[c.partition]-start, 0) + 2
 		return workloads.DeleteRecords{Partition: p, Below: start + min(history.Offset(rng.Int64N(int64(room))), history.Offset(rng.Int64N(int64(room))))}
 	}
@@ -200,6 +202,9 @@ func (w *Workload) drawAppend(id history.Client, c *client, rng *rand.Rand) work
 	return op
 }
 
+// drawRead returns a reader's next operation: usually a read at its position, sometimes after seeking
+// back, or a listing of the end offset. After an out-of-range read it lists the log start, to resume
+// there.
 func (w *Workload) drawRead(c *client, rng *rand.Rand) workloads.Op {
 	if c.outOfRange {
 		return workloads.ListStart{Partition: w.config.Partitions[c.partition]}
@@ -218,6 +223,7 @@ func (w *Workload) drawRead(c *client, rng *rand.Rand) workloads.Op {
 // Done records how the client's operation ended.
 func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	workloads.Record(&w.history, id, op, call, ret, r)
+	// final.Done takes the result, and reports true, if the operation was part of the final read.
 	if w.final != nil && w.final.Done(id, op, r) {
 		if w.final.Finished() {
 			w.history.Final = w.final.Logs()

@@ -17,7 +17,8 @@ import (
 type deploymentKey struct {
 	system results.System
 	nodes  int
-	// nullMode distinguishes null brokers, which have no durability setting per topic.
+	// nullMode is the --mode of a null broker: "fsync" if it syncs, and otherwise "sendfile". It is part
+	// of the key because the null broker has no durability setting per topic.
 	nullMode string
 }
 
@@ -84,6 +85,7 @@ func (s *suite) start(ctx context.Context, key deploymentKey) error {
 func (d *deployment) awaitReady(ctx context.Context) error {
 	for _, n := range d.Nodes {
 		if err := await(ctx, func() error {
+			// A node has exited. Stop waiting; the error is returned below.
 			if d.Err() != nil {
 				return nil
 			}
@@ -107,6 +109,8 @@ func (d *deployment) warmUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		// Run small produces, then small fetches, then the fixed-rate producer and consumer of the
+		// latency rows.
 		cfg := t.rawConfig(smallLoad)
 		cfg.Duration = step
 		_, produceErr := load.Produce(ctx, cfg)
@@ -120,7 +124,8 @@ func (d *deployment) warmUp(ctx context.Context) error {
 	return d.deleteTopics(ctx)
 }
 
-// prepare returns the row's topic with the given durability.
+// prepare returns the row's topic with the given durability. It creates and fills the topic, unless an
+// earlier round of the row has left it.
 func (d *deployment) prepare(ctx context.Context, r row, synced bool) (*topic, error) {
 	if err := d.Err(); err != nil {
 		return nil, err

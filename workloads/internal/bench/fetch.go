@@ -24,6 +24,7 @@ import (
 // every CRC and offset.
 func fill(batchRecords int, divisor int64) func(context.Context, *topic) error {
 	return func(ctx context.Context, t *topic) error {
+		// Keep about 256 records in flight on each connection, and at least one request.
 		l := rawLoad{records: batchRecords, recordBytes: recordBytes, connections: 4, depth: max(256/batchRecords, 1)}
 		if err := t.write(ctx, l, t.options.dataMiB<<20/divisor); err != nil {
 			return err
@@ -96,6 +97,8 @@ func consumerGroups(ctx context.Context, t *topic) (results.Sample, error) {
 	return s, err
 }
 
+// consumeAsGroup reads the whole topic as the only member of a new group, checks that the offsets are
+// consecutive, and commits them.
 func (t *topic) consumeAsGroup(ctx context.Context) (r load.Result, err error) {
 	client, err := t.connect(kgo.ConsumerGroup(rand.Text()), kgo.ConsumeTopics(t.name))
 	if err != nil {

@@ -76,6 +76,7 @@ func (t *topic) offerLoad(ctx context.Context, duration time.Duration) (latencie
 		})
 		flushed <- producer.Flush(ctx)
 	}()
+	// A record's key is its number in the schedule, which tells the consumer when it was due.
 	seen := make([]bool, total)
 	for received := 0; received < total && ctx.Err() == nil; {
 		fetches := consumer.PollFetches(ctx)
@@ -84,7 +85,7 @@ func (t *topic) offerLoad(ctx context.Context, duration time.Duration) (latencie
 			cancel(err)
 		}
 		for record := range fetches.RecordsAll() {
-			i := total
+			i := total // invalid, unless the key is a record number
 			if len(record.Key) == 8 {
 				i = int(binary.BigEndian.Uint64(record.Key))
 			}
@@ -116,7 +117,7 @@ func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client
 		probes[p] = &kgo.Record{Partition: int32(p)}
 	}
 	if err = producer.ProduceSync(ctx, probes...).FirstErr(); err == nil {
-		t.records += int64(len(probes))
+		t.records += int64(len(probes)) // topic.verify must count the probes too
 		offsets := map[int32]kgo.Offset{}
 		for _, probe := range probes {
 			offsets[probe.Partition] = kgo.NewOffset().At(probe.Offset)
@@ -142,9 +143,11 @@ func (t *topic) connectPair(ctx context.Context) (producer, consumer *kgo.Client
 // percent do not exceed.
 func percentile(sorted []time.Duration, p float64) float64 {
 	perMille := int(math.Round(p * 10))
+	// The rank is rounded up, and counts from 1.
 	return milliseconds(sorted[max((len(sorted)*perMille+999)/1000, 1)-1])
 }
 
+// endToEndLatency measures the percentiles of the time from producer to consumer at a fixed rate.
 func endToEndLatency(ctx context.Context, t *topic) (results.Sample, error) {
 	var latencies []time.Duration
 	s, _, err := t.produce(ctx, func() (r load.Result, err error) {
@@ -160,8 +163,9 @@ func endToEndLatency(ctx context.Context, t *topic) (results.Sample, error) {
 	return s, nil
 }
 
-// catchUp measures the latency of a second topic, first alone and then while t is
-// evicted and read repeatedly.
+// catchUp measures how a consumer that reads old data from disk delays live traffic. It measures the
+// latency of a second topic, first alone and then while t is evicted from the page cache and read
+// repeatedly.
 func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
 	d := t.deployment
 	if len(d.topics) == 1 {
@@ -185,6 +189,7 @@ func catchUp(ctx context.Context, t *topic) (results.Sample, error) {
 		liveDone <- err
 	}()
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
+		// Read until the live load has ended. len tests for its result without taking it.
 		return t.readCold(ctx, func(load.Result) bool { return len(liveDone) > 0 })
 	})
 	if err := cmp.Or(err, <-liveDone); err != nil {

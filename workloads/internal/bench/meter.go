@@ -27,6 +27,7 @@ const (
 
 // extras are the optional parts of a measurement.
 type extras struct {
+	// countWrites measures the bytes written to the disk per payload byte and replica.
 	countWrites bool
 	// steadyState counts writes without a final sync, for a load that begins and ends
 	// with the same amount of dirty data.
@@ -34,7 +35,7 @@ type extras struct {
 	profile     string // file for a CPU profile, if any
 }
 
-// meter runs a load, and returns its throughput and what it cost the brokers.
+// meter runs a load, and returns its throughput and the brokers' use of CPU, memory and disk.
 func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Result, error)) (results.Sample, load.Result, error) {
 	d := t.deployment
 	resetErr := d.ResetPeakMemory()
@@ -80,7 +81,7 @@ func (t *topic) produce(ctx context.Context, run func() (load.Result, error)) (r
 	return s, r, t.verify(ctx, r.Records)
 }
 
-// saveProfile records a CPU profile of the first node for the length of a burst.
+// saveProfile records a CPU profile of the first node for --duration, if the measurement asks for one.
 func (t *topic) saveProfile(ctx context.Context) error {
 	if t.extras.profile == "" {
 		return nil

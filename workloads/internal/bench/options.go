@@ -27,6 +27,7 @@ var presets = map[string]map[string]string{
 	},
 }
 
+// options holds the command's flags. register has their descriptions.
 type options struct {
 	pawl, baseline, kafkaClassPath string
 	pawlSettings, kafkaSettings    []string
@@ -121,6 +122,7 @@ func (o *options) program(s results.System) string {
 	return o.pawl
 }
 
+// selectSystems sets o.systems to the systems that --systems names, or else to all that are available.
 func (o *options) selectSystems() error {
 	available := map[results.System]bool{
 		results.Pawl: true, results.Null: true, results.Baseline: o.baseline != "", results.Kafka: o.kafkaClassPath != "",
@@ -143,6 +145,7 @@ func (o *options) selectSystems() error {
 	return nil
 }
 
+// selectRows sets o.rows. The patterns of --rows apply in order, so a later one overrides an earlier one.
 func (o *options) selectRows() error {
 	var modes []results.Mode
 	for _, name := range o.modeNames {
@@ -158,6 +161,8 @@ func (o *options) selectRows() error {
 		for _, r := range all {
 			if matches, _ := path.Match(pattern, r.Name); matches { // a malformed pattern matches nothing
 				selected[r.Name], found = !exclude, true
+				// Without --kafka, a row that needs Kafka's tools is an error if it is named exactly. If
+				// only a wildcard selects it, it is skipped below.
 				if r.needsJava && pattern == r.Name && !exclude && o.kafkaClassPath == "" {
 					return fmt.Errorf("--rows %s needs --kafka", name)
 				}

@@ -19,8 +19,8 @@ import (
 
 // rawLoad is a load of pre-encoded produce requests with one batch each.
 type rawLoad struct {
-	records, recordBytes int
-	connections, depth   int
+	records, recordBytes int // records per batch, and the size of each
+	connections, depth   int // depth is the number of requests in flight on each connection
 	lz4                  bool
 }
 
@@ -44,6 +44,7 @@ func (t *topic) rawConfig(l rawLoad) load.Config {
 	return cfg
 }
 
+// rawProduce returns a driver that sends the load l for --duration.
 func rawProduce(l rawLoad) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
 		s, _, err := t.produce(ctx, func() (load.Result, error) { return load.Produce(ctx, t.rawConfig(l)) })
@@ -51,6 +52,8 @@ func rawProduce(l rawLoad) driver {
 	}
 }
 
+// franzProduce returns a driver that produces with the franz-go client, in uncompressed batches of at
+// most batchBytes.
 func franzProduce(batchBytes int32, keyed bool) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
 		cfg := t.config()
@@ -68,6 +71,7 @@ func singleProduce(ctx context.Context, t *topic) (results.Sample, error) {
 	cfg := t.config()
 	cfg.RecordSize = smallRecordBytes
 	s, _, err := t.produce(ctx, func() (load.Result, error) {
+		// The minimum interval between records is 1 ns, which is no pause.
 		return load.FranzLatency(ctx, cfg, time.Nanosecond, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	})
 	return s, err
@@ -88,6 +92,7 @@ func sustainedProduce(l rawLoad) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) { return t.sustain(ctx, l) }
 }
 
+// sustain implements sustainedProduce. --retention-mib is divided among all replicas of all partitions.
 func (t *topic) sustain(ctx context.Context, l rawLoad) (results.Sample, error) {
 	const minSegmentBytes, maxSegmentBytes = 1 << 20, 1 << 30
 	replicaBytes := t.options.retentionMiB << 20 / int64(t.deployment.nodes)
@@ -111,6 +116,7 @@ func (t *topic) sustain(ctx context.Context, l rawLoad) (results.Sample, error) 
 		return nil, err
 	}
 	s[results.AckP99] = milliseconds(r.Latency.P99)
+	// The measurement is valid only if retention has deleted records in some partition.
 	return s, await(ctx, func() error {
 		starts, err := t.admin.ListStartOffsets(ctx, t.name)
 		for _, start := range starts[t.name] {

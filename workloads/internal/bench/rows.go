@@ -33,7 +33,7 @@ type row struct {
 	readOnly  bool // durability does not affect it, so it has one mode
 	withNull  bool // the null broker takes part
 	slow      bool // it has --slow-rounds and no warm-up round
-	needsJava bool
+	needsJava bool // it runs one of Kafka's tools
 	tls       bool
 }
 
@@ -52,7 +52,9 @@ func (r row) contenders(systems []results.System) (all []results.Contender) {
 	return all
 }
 
-// option changes a row from the default: one node, 8 partitions, defaults mode, MB/s.
+// option changes a row from the default: one node, 8 partitions, results.Defaults as the only mode, and
+// throughput in MB/s. writeBound and readBound select the limit of the disk that the throughput is
+// compared with. inRecords and inTransactions select its unit.
 type option func(*row)
 
 func allModes(r *row)       { r.Modes = results.Modes }
@@ -95,6 +97,8 @@ func (r row) replicated() row {
 	return r
 }
 
+// partitionsRow returns the row that spreads one fixed load over n partitions. The report compares it
+// with the row for one partition.
 func partitionsRow(n int) row {
 	r := newRow(fmt.Sprint("partitions-", n), fmt.Sprintf("raw produce, 16 KiB batches, 64 connections, num.partitions=%d", n),
 		rawProduce(rawLoad{records: smallBatch, recordBytes: recordBytes, connections: 64, depth: 1}), partitions(n), writeBound)

@@ -27,7 +27,7 @@ import (
 type suite struct {
 	*options
 	workDir  string
-	entries  *json.Encoder
+	entries  *json.Encoder // writes the result file
 	progress io.Writer
 	started  time.Time
 
@@ -73,6 +73,8 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 		if err := s.runRow(ctx, r); err != nil {
 			return err
 		}
+		// Stop the clusters if the next row needs another number of nodes. Otherwise only delete their
+		// topics.
 		if i+1 == len(o.rows) || o.rows[i+1].Nodes != r.Nodes {
 			if err := s.stopAll(); err != nil {
 				return err
@@ -99,6 +101,8 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 	for round := range rounds {
 		for i := range contenders {
 			c := contenders[(i+round)%len(contenders)]
+			// A contender that has failed gets no more rounds, and the baseline runs only in the last
+			// ones.
 			if failed[c] || c.System == results.Baseline && round < rounds-s.baselineRounds {
 				continue
 			}
@@ -150,14 +154,14 @@ func (s *suite) measure(parent context.Context, d *deployment, r row, c results.
 	defer cancel()
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, d.Err())
+			err = errors.Join(err, d.Err()) // a node that has exited may explain the error
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
 			err = fmt.Errorf("timed out after %v: %w", s.timeout, err)
 			s.discard(d) // it may still be working
 		case err != nil || !r.keepsTopic():
-			s.release(parent, d)
+			s.release(parent, d) // deletes the topics
 		}
 	}()
 	t, err := d.prepare(ctx, r, c.Synced)

@@ -54,6 +54,7 @@ func toolResult(records, seconds float64) load.Result {
 	return load.Result{Records: int64(records), Bytes: int64(records) * recordBytes, Elapsed: time.Duration(seconds * float64(time.Second))}
 }
 
+// producerPerf writes half of --data-mib with kafka-producer-perf-test, without throttling.
 func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 	s, _, err := t.produce(ctx, func() (load.Result, error) {
 		n, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/2/recordBytes, producerSummary,
@@ -61,11 +62,12 @@ func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 		if err != nil {
 			return load.Result{}, err
 		}
-		return toolResult(n[0], n[0]/n[1]), nil
+		return toolResult(n[0], n[0]/n[1]), nil // n is the records, and the records per second
 	})
 	return s, err
 }
 
+// consumerPerf reads the whole topic with kafka-consumer-perf-test.
 func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 	s, _, err := t.meter(ctx, reading, func() (load.Result, error) {
 		n, err := t.runTool(ctx, "ConsumerPerformance", t.records, consumerSummary, "--timeout", fmt.Sprint(t.options.timeout.Milliseconds()))
@@ -75,7 +77,7 @@ func consumerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 		if int64(n[0]) != t.records {
 			return load.Result{}, fmt.Errorf("consumed %.0f records of %d", n[0], t.records)
 		}
-		return toolResult(n[0], n[1]/1000), nil
+		return toolResult(n[0], n[1]/1000), nil // n is the records, and the milliseconds
 	})
 	return s, err
 }

@@ -26,7 +26,7 @@ type topic struct {
 	name       string
 	partitions int
 	tls        bool
-	synced     bool
+	synced     bool   // writes are synced before they are acknowledged
 	extras     extras // of the next measurement
 
 	client *kgo.Client
@@ -59,6 +59,7 @@ func (d *deployment) createTopic(ctx context.Context, r row) (t *topic, err erro
 	if err := t.client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return nil, fmt.Errorf("write the first records: %w", err)
 	}
+	// TLS is set only now, so that the setup above uses the plaintext listener.
 	t.records, t.tls = int64(t.partitions), r.tls
 	return t, nil
 }
@@ -90,7 +91,8 @@ func (t *topic) setDurability(ctx context.Context, synced bool) error {
 	return t.applyDurability(ctx, t.name)
 }
 
-// applyDurability gives the named topic the durability of t.
+// applyDurability makes the named topic sync every write if t does, and otherwise leave writes in the
+// page cache. The null broker's durability is fixed when it starts.
 func (t *topic) applyDurability(ctx context.Context, name string) error {
 	key, value := "pawl.flush", "os"
 	switch system := t.deployment.system; {

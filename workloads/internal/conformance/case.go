@@ -54,6 +54,8 @@ func (c Case) Request(version int16, ids TopicIDs) (kmsg.Request, error) {
 	return req, nil
 }
 
+// decode is json.Unmarshal into v, except that structs start with Kafka's defaults, and a string in place
+// of a topic id (an array of 16 bytes) is looked up as a topic name.
 func (ids TopicIDs) decode(text json.RawMessage, v reflect.Value) error {
 	switch {
 	case v.Kind() == reflect.Struct:

@@ -42,12 +42,14 @@ func RoundTrip(conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	if oneWay {
 		return resp, nil
 	}
+	// The header of a flexible response ends with tagged fields, except that of ApiVersions (KIP-511).
 	if resp.IsFlexible() && resp.Key() != kmsg.ApiVersions.Int16() {
 		kmsg.SkipTags(&r)
 	}
 	return resp, resp.ReadFrom(r.Src)
 }
 
+// exchange writes a request, and returns one response without its size prefix.
 func exchange(conn net.Conn, request []byte) ([]byte, error) {
 	if err := conn.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return nil, err

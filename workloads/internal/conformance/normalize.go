@@ -50,6 +50,8 @@ func (n Normalizer) value(v reflect.Value, errorCode int16) string {
 	return fmt.Sprint(v.Interface())
 }
 
+// structure formats a struct as its error, if any, and the non-zero fields that are nested or that Keep
+// selects. errorCode is that of the enclosing structures.
 func (n Normalizer) structure(v reflect.Value, errorCode int16) string {
 	var parts []string
 	if code := v.FieldByName("ErrorCode"); code.IsValid() && !code.IsZero() {

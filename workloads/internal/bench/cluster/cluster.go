@@ -48,7 +48,7 @@ type Cluster struct {
 // Start launches the nodes in a new directory below parent. It does not wait until
 // they serve.
 func Start(ctx context.Context, launcher Launcher, size int, parent string) (*Cluster, error) {
-	addrs, err := freeAddresses(4 * size)
+	addrs, err := freeAddresses(4 * size) // each node has four listeners
 	if err != nil {
 		return nil, err
 	}

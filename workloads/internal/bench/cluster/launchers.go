@@ -72,6 +72,7 @@ func Kafka(classPath string, config Config) Launcher {
 		if err != nil {
 			return nil, err
 		}
+		// The JVM options shorten the start of this short-lived tool. The cluster id is arbitrary.
 		format := exec.CommandContext(ctx, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath,
 			"kafka.tools.StorageTool", "format", "--cluster-id", "cGF3bC1iZW5jaC1rYWZrYQ", "--config", path)
 		if output, err := format.CombinedOutput(); err != nil {

@@ -50,6 +50,8 @@ func Limits(ctx context.Context, dir string, totalBytes int64) (write, read map[
 	return write, read, nil
 }
 
+// measure writes the given number of blocks to each file, evicts them from the page cache and reads them
+// back. It returns both rates in MB/s.
 func (m method) measure(ctx context.Context, parent string, blocks int) (write, read float64, err error) {
 	dir, err := os.MkdirTemp(parent, "disk-")
 	if err != nil {

@@ -153,6 +153,7 @@ func shareScale(panels []*plot.Plot) {
 	}
 	low, high = low/1.2, high*2
 	var ticks plot.ConstantTicks
+	// Put ticks at 1, 2 and 5 times each power of ten, with just enough decimals.
 	for exponent := math.Floor(math.Log10(low)); math.Pow(10, exponent) <= high; exponent++ {
 		for _, step := range []float64{1, 2, 5} {
 			if v := step * math.Pow(10, exponent); low <= v && v <= high {

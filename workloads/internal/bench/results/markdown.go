@@ -55,7 +55,8 @@ func (s *Set) costTable(title string, m Metric) *table {
 }
 
 // comparison returns a table with a line for each workload, mode and metric. Its columns are each
-// system's median and the ratios between them.
+// system's median and the ratios between them. isThroughput says that higher values are better, and adds
+// the ratio to the disk's limit.
 func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Metric) *table {
 	t := &table{title: title, header: []string{
 		"row", "mode", "figure", "pawl", "baseline", "Kafka", "null",
@@ -67,6 +68,8 @@ func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Me
 				figure := func(system System) Figure { return s.Figure(row.Name, mode.Contender(system), m) }
 				pawl, baseline, kafka, null := figure(Pawl), figure(Baseline), figure(Kafka), figure(Null)
 				measured := pawl.Rounds+baseline.Rounds+kafka.Rounds+null.Rounds > 0
+				// A line without figures is shown only in the throughput table, to report that pawl or
+				// Kafka failed. m is empty for a workload that has no throughput.
 				failed := isThroughput && m != "" && (pawl.Failed || kafka.Failed)
 				if !measured && !failed {
 					continue
@@ -86,7 +89,8 @@ func (s *Set) comparison(title string, isThroughput bool, metrics func(Row) []Me
 	return t
 }
 
-// verdict is pawl's ratio to Kafka, marked if pawl is worse.
+// verdict is pawl's ratio to Kafka. It is marked "loses" if pawl is worse by more than the rounding, or
+// failed where Kafka did not.
 func verdict(pawl, kafka Figure, higherIsBetter bool) string {
 	text := ratio(pawl, kafka)
 	worse := text != "" && text != "1.00" && (pawl.Median < kafka.Median) == higherIsBetter
@@ -134,7 +138,7 @@ func (s *Set) diskTable() *table {
 	t := &table{title: "Disk, MB/s", header: []string{"method", "write", "cold read"}}
 	for _, run := range s.Runs {
 		if len(run.DiskWrite) > 0 {
-			t.lines = nil
+			t.lines = nil // only the last run that measured the disk is shown
 		}
 		for _, method := range slices.Sorted(maps.Keys(run.DiskWrite)) {
 			t.add(method, fmt.Sprintf("%.0f", run.DiskWrite[method]), fmt.Sprintf("%.0f", run.DiskRead[method]))

@@ -20,7 +20,7 @@ const (
 	Pawl     System = "pawl"
 	Baseline System = "baseline" // another build of pawl
 	Kafka    System = "kafka"
-	Null     System = "null"
+	Null     System = "null" // a minimal server that shows the machine's limit
 )
 
 // Systems lists all systems.
@@ -145,6 +145,7 @@ type Cell struct {
 	Seconds float64 `json:"seconds"`
 }
 
+// A seriesKey identifies a series: the cells of all rounds of one contender in one row.
 type seriesKey struct {
 	row string
 	Contender
@@ -198,6 +199,7 @@ func (s *Set) merge(r io.Reader) error {
 	}
 }
 
+// addRow adds a row, or replaces the one of that name and keeps the modes of both.
 func (s *Set) addRow(row Row) {
 	if i := slices.IndexFunc(s.Rows, func(r Row) bool { return r.Name == row.Name }); i >= 0 {
 		row.Modes = append(row.Modes, s.Rows[i].Modes...)

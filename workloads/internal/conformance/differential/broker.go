@@ -70,11 +70,13 @@ func (c *client) poll(req kmsg.Request, done func(kmsg.Response) bool) error {
 // metadataBarrier waits until Kafka's broker has applied the changes that its controller has
 // acknowledged. It writes a counter to the metadata log, as a quota, and reads it back.
 type metadataBarrier struct {
-	clientID string
+	clientID string // the client id whose quota holds the counter
 
-	mu     sync.Mutex
+	mu     sync.Mutex // held during a write and its read-back; guards client and finished
 	client client
-	// started and finished count the writes. started is guarded by startedMu.
+	// started and finished count the writes. finished is incremented early, but cannot be read before the
+	// write has ended and mu is released. started has its own lock, so that wait can read it during a
+	// write.
 	startedMu         sync.Mutex
 	started, finished int
 }
@@ -93,8 +95,8 @@ func (b *metadataBarrier) wait() error {
 	}
 }
 
-// advance writes the next counter value and waits until it can be read, unless target is already
-// reached.
+// advance writes the next counter value and waits until it can be read, unless target is already reached.
+// It reports whether target writes have finished.
 func (b *metadataBarrier) advance(target int) (done bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,6 +131,7 @@ var changesMetadata = map[kmsg.Key]bool{
 // loadCoordinators makes a broker create its internal topics, and waits until it has loaded them.
 func loadCoordinators(c *client) error {
 	const name = "warm-up"
+	// CoordinatorType 0 is the group coordinator, and 1 is the transaction coordinator.
 	for _, req := range []kmsg.Request{
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name},
 		&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: name, CoordinatorType: 1},
@@ -139,6 +142,7 @@ func loadCoordinators(c *client) error {
 			return err
 		}
 	}
+	// Only a transaction coordinator that has finished loading reports an id as not found.
 	return c.poll(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{name}}, func(resp kmsg.Response) bool {
 		return resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].ErrorCode == kerr.TransactionalIDNotFound.Code
 	})

@@ -10,7 +10,7 @@ import (
 // Call is a request that was sent to both brokers.
 type Call struct {
 	s           *Sequence
-	situation   string
+	situation   string // Sequence.Situation when the request was sent
 	req         kmsg.Request
 	kafka, pawl *future
 }
@@ -33,6 +33,8 @@ func sendAsync(c *client, req kmsg.Request) *future {
 
 func (f *future) wait() { <-f.done }
 
+// start sends each broker its request without waiting. In pawl's request, the ids that Kafka chose are
+// replaced by pawl's own.
 func (s *Sequence) start(kafka, pawl *client, kafkaReq, pawlReq kmsg.Request) *Call {
 	req := decoded(kafkaReq)
 	return &Call{s, s.Situation, req, sendAsync(kafka, req), sendAsync(pawl, s.translated(pawlReq))}
@@ -56,7 +58,8 @@ func (c *Call) Blocks(probe kmsg.Request, delays func(kmsg.Response) bool) bool 
 			blocked = delays(resp)
 			return blocked || f.isDone()
 		}))
-		if !blocked { // the request may have been handled after the probe
+		// The call has completed, possibly after the last probe was answered, so probe once more.
+		if !blocked {
 			c.s.check(on.poll(probe, func(resp kmsg.Response) bool { blocked = delays(resp); return true }))
 		}
 		return blocked
@@ -104,7 +107,7 @@ func (c *Call) Wait() kmsg.Response {
 		s.Stop()
 	}
 	if kafka == nil {
-		return c.req.ResponseKind()
+		return c.req.ResponseKind() // Kafka closed the connection, so return an empty response
 	}
 	return kafka
 }

@@ -51,7 +51,7 @@ func (c *comparison) values(path string, keys []string, kafka, pawl reflect.Valu
 	differ := func() { c.report(path, keys, format(name, kafka), format(name, pawl)) }
 	symbol := cmp.Or(c.fields[path].Symbol, symbolFields[name])
 	switch kind := kafka.Kind(); {
-	case !kafka.IsValid() || !pawl.IsValid() || kafka.Type() != pawl.Type():
+	case !kafka.IsValid() || !pawl.IsValid() || kafka.Type() != pawl.Type(): // a null, or different types
 		if kafka.IsValid() || pawl.IsValid() {
 			differ()
 		}
@@ -60,20 +60,22 @@ func (c *comparison) values(path string, keys []string, kafka, pawl reflect.Valu
 	case kind == reflect.Struct && kafka.Type() != tagsType:
 		c.structs(path, keys, kafka, pawl)
 	case kind == reflect.Slice && kafka.Type().Elem().Kind() != reflect.Uint8:
-		if kafka.Len()+pawl.Len() == 0 && kafka.IsNil() != pawl.IsNil() {
+		if kafka.Len()+pawl.Len() == 0 && kafka.IsNil() != pawl.IsNil() { // a null array and an empty one
 			differ()
 		}
 		c.arrays(path, keys, kafka, pawl)
-	case symbol != "":
+	case symbol != "": // a broker-chosen value, which is paired when it first appears
 		if !c.symbols.pair(symbol, kafka.Interface(), pawl.Interface()) {
 			differ()
 		}
-	case kafka.Comparable() && kafka.Equal(pawl):
-	case format(name, kafka) != format(name, pawl):
+	case kafka.Comparable() && kafka.Equal(pawl): // equal
+	case format(name, kafka) != format(name, pawl): // bytes and tagged fields are compared as text
 		differ()
 	}
 }
 
+// structs compares two structs field by field, except for error messages. If the error codes differ, only
+// that is reported.
 func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Value) {
 	if code := kafka.FieldByName("ErrorCode"); code.IsValid() && !code.Equal(pawl.FieldByName("ErrorCode")) {
 		c.values(path+".ErrorCode", keys, code, pawl.FieldByName("ErrorCode"))
@@ -95,7 +97,7 @@ func (c *comparison) structs(path string, keys []string, kafka, pawl reflect.Val
 // element is an array element with the key by which it is matched.
 type element struct {
 	key     string
-	topicID string
+	topicID string // breaks ties between equal keys; Kafka's id if it is paired
 	value   reflect.Value
 }
 
@@ -116,7 +118,9 @@ func (e element) hasNullTopic() bool {
 	return topic.Kind() == reflect.Pointer && topic.IsNil()
 }
 
-// closest returns the index of the most similar candidate with the same key, or -1.
+// closest returns the index of the most similar candidate with the same key, or -1. Keys repeat if a
+// request names something twice. The weights rank an equal error code above an equal topic id, and that
+// above agreement on a null topic name.
 func (e element) closest(candidates []element) int {
 	best, bestScore := -1, -1
 	for i, c := range candidates {
@@ -168,6 +172,8 @@ func (c *comparison) elements(path string, array reflect.Value, paired, translat
 		case c.fields[path].Ordered:
 			e.key = fmt.Sprint("#", i)
 		case e.value.Kind() == reflect.Struct:
+			// The key is the element's names, or else its member id or producer id, or else its topic id.
+			// An id counts only once it is paired, since the brokers' values cannot be matched before.
 			e.key = namedKey(e.value)
 			if e.key == "" {
 				e.key = symbolKey(e.value, symbolKeyFields, paired, translation)

@@ -82,7 +82,8 @@ func errorName(code int16) string {
 	return fmt.Sprint("ERROR_", code)
 }
 
-// countErrors returns how many error codes of a response are zero and how many are not.
+// countErrors counts the entries of a response that have an error code. An entry with an error is one
+// failure, whatever it contains. An entry without one is a success only if it contains no such entries.
 func countErrors(v reflect.Value) (successes, failures int) {
 	add := func(v reflect.Value) {
 		s, f := countErrors(v)
@@ -110,7 +111,8 @@ func countErrors(v reflect.Value) (successes, failures int) {
 	return successes, failures
 }
 
-// succeeded reports whether a response has no error, or an innermost entry without one.
+// succeeded reports whether a request succeeded at least in part: there is a response, and it has either
+// no error at all, or some innermost entry, such as a partition, without one.
 func succeeded(resp kmsg.Response) bool {
 	successes, failures := countErrors(reflect.ValueOf(resp))
 	return resp != nil && (successes > 0 || failures == 0)

@@ -64,6 +64,8 @@ func (s *Sequence) Mutate(req kmsg.Request, except ...string) {
 	}
 }
 
+// mutableFields lists the values within v that Mutate may change: every field that is not a struct, and
+// the elements of arrays other than byte arrays.
 func mutableFields(v reflect.Value, except []string) (fields []reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -81,6 +83,7 @@ func mutableFields(v reflect.Value, except []string) (fields []reflect.Value) {
 	return append(fields, v)
 }
 
+// mutate sets v to a random boundary value of its type.
 func (s *Sequence) mutate(v reflect.Value) {
 	switch kind := v.Kind(); {
 	case kind == reflect.Bool:
@@ -92,19 +95,19 @@ func (s *Sequence) mutate(v reflect.Value) {
 		v.SetFloat(Pick(s, 0, -1, 0.5, math.MaxFloat64, math.Inf(1), math.NaN()))
 	case kind == reflect.String:
 		v.SetString(Pick(s, "", s.Name("missing"), s.Name("a b/é"), s.Name(strings.Repeat("x", 250))))
-	case kind == reflect.Array:
+	case kind == reflect.Array: // a UUID becomes zero or an unknown one
 		v.SetZero()
 		v.Index(0).SetUint(Pick[uint64](s, 0, 0xab))
-	case kind == reflect.Pointer && (v.IsNil() || s.Chance(50)):
+	case kind == reflect.Pointer && (v.IsNil() || s.Chance(50)): // a nullable field gets a new value
 		v.Set(reflect.New(v.Type().Elem()))
 		if v.Elem().Kind() == reflect.String {
 			s.mutate(v.Elem())
 		}
-	case kind == reflect.Slice && v.Len() > 0 && s.Chance(50):
+	case kind == reflect.Slice && v.Len() > 0 && s.Chance(50): // repeat an element, in a copy
 		v.Set(reflect.Append(v.Slice3(0, v.Len(), v.Len()), v.Index(s.IntN(v.Len()))))
-	case kind == reflect.Slice && s.Chance(50):
+	case kind == reflect.Slice && s.Chance(50): // empty, but not null
 		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
-	default:
+	default: // null
 		v.SetZero()
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // Report is the result of a run.
 type Report struct {
-	served map[kmsg.Key]kmsg.ApiVersionsResponseApiKey
+	served map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // the versions that pawl advertises
 	suites []suiteTotals
 
 	mu          sync.Mutex
@@ -56,6 +56,7 @@ func newReport(served []kmsg.ApiVersionsResponseApiKey, rules []Rule) *Report {
 	}
 	for _, rule := range rules {
 		if !rule.Rare {
+			// Gaps reports the entries that stay 0, so rare rules get none in advance.
 			r.ruleHits[rule.Name] = 0
 		}
 	}
@@ -86,6 +87,8 @@ func (r *Report) addKnown(rule string) {
 // variableText matches the parts of a value that differ between instances of one difference.
 var variableText = regexp.MustCompile(`^\{.*|"[^"]+"|[0-9a-f]{32}|[1-9][0-9]*`)
 
+// addUnexplained records a difference that no rule explains. Differences in one field share a finding if
+// their values are the same apart from variableText.
 func (r *Report) addUnexplained(sequence string, d Difference) {
 	kind := d.Field + " " + variableText.ReplaceAllString(d.Kafka, "*") + " " + variableText.ReplaceAllString(d.Pawl, "*")
 	request := describe(d.Request)

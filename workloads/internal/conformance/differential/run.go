@@ -41,8 +41,8 @@ const (
 
 type run struct {
 	Config
-	id        string // distinguishes the names of runs that share a Kafka
-	sequences atomic.Int64
+	id        string       // distinguishes the names of runs that share a Kafka
+	sequences atomic.Int64 // counts attempts, to give each its own name prefix
 	rules     []Rule
 	fields    map[string]Field
 	barrier   *metadataBarrier
@@ -56,6 +56,8 @@ func Run(config Config) (*Report, error) {
 		r.rules = append(r.rules, suite.Rules...)
 		maps.Copy(r.fields, suite.Fields)
 	}
+	// The barrier makes sequences wait for Kafka's metadata by writing a quota. Its client id looks like
+	// a name of another sequence to all of them, so none compares that quota.
 	r.barrier = &metadataBarrier{clientID: r.id + "-0-barrier", client: client{addr: r.Kafka[Plaintext]}}
 	defer r.barrier.client.close()
 	if err := r.prepare(); err != nil {
@@ -65,6 +67,7 @@ func Run(config Config) (*Report, error) {
 	if len(r.Only) > 0 {
 		selected = nil
 	}
+	// A "suite/seed" runs at once. Whole suites are collected, and then share Requests by weight.
 	for _, only := range r.Only {
 		name, seedText, single := strings.Cut(only, "/")
 		i := slices.IndexFunc(r.Suites, func(s Suite) bool { return s.Name == name })
@@ -87,6 +90,8 @@ func Run(config Config) (*Report, error) {
 	return r.report, nil
 }
 
+// prepare waits until both brokers have loaded their coordinators, and creates the report with the API
+// versions that pawl advertises.
 func (r *run) prepare() error {
 	pawl := &client{addr: r.Pawl[Plaintext]}
 	defer pawl.close()
@@ -103,6 +108,7 @@ func (r *run) prepare() error {
 	return nil
 }
 
+// suite runs sequences with consecutive seeds until they have compared the given number of requests.
 func (r *run) suite(suite Suite, requests int) {
 	workers := min(concurrentSequences, 1+requests/requestsPerWorker)
 	if suite.Serial || r.Trace != nil {
@@ -122,7 +128,8 @@ func (r *run) suite(suite Suite, requests int) {
 	r.report.suites = append(r.report.suites, suiteTotals{suite.Name, started.Load(), compared.Load(), time.Since(start)})
 }
 
-// sequence runs one sequence and returns the number of requests that it compared.
+// sequence runs one sequence and returns the number of requests that it compared. It makes a second
+// attempt if the first gave up waiting for Kafka (see [Sequence.Await]).
 func (r *run) sequence(suite Suite, seed uint64) int {
 	s := r.attempt(suite, seed, false)
 	if s.kafkaStall != nil {
@@ -141,6 +148,7 @@ func (r *run) attempt(suite Suite, seed uint64, repeated bool) *Sequence {
 	s.Cleanup(s.deleteTopics)
 	s.Connect(Plaintext)
 	runToExit(func() { suite.Run(s) })
+	// The cleanups get new connections, since the suite may have switched to another listener.
 	s.Connect(Plaintext)
 	for _, cleanup := range slices.Backward(s.cleanups) {
 		runToExit(cleanup)

@@ -21,10 +21,10 @@ type Sequence struct {
 
 	run         *run
 	id          string // suite/seed
-	prefix      string
+	prefix      string // begins every name of this sequence; see Name
 	kafka, pawl *client
-	symbols     symbols
-	compared    int
+	symbols     symbols // pairs the ids that Kafka and pawl have chosen
+	compared    int     // the number of requests compared
 	cleanups    []func()
 	repeated    bool  // this is the second attempt with the seed
 	kafkaStall  error // why the first attempt gave up waiting for Kafka
@@ -37,6 +37,8 @@ var scopedName = regexp.MustCompile(`cf[0-9a-f]{6}-[0-9]+-`)
 // sequence are not compared, and topics with this sequence's names are deleted when it ends.
 func (s *Sequence) Name(suffix string) string { return s.prefix + suffix }
 
+// isForeign reports whether an array element's key has a name of another sequence, and none of this one.
+// The search for "cf" only avoids running the regular expression on most keys.
 func (s *Sequence) isForeign(key string) bool {
 	return !strings.Contains(key, s.prefix) && strings.Contains(key, "cf") && scopedName.MatchString(key)
 }
@@ -146,6 +148,7 @@ func decoded(req kmsg.Request) kmsg.Request {
 	return clone
 }
 
+// translated returns a copy of the request in which the ids that Kafka chose are replaced by pawl's.
 func (s *Sequence) translated(req kmsg.Request) kmsg.Request {
 	req = decoded(req)
 	s.symbols.translate(reflect.ValueOf(req), "")

@@ -36,7 +36,9 @@ type Field struct {
 	// Convert replaces the value before the comparison. It can decode bytes into a struct,
 	// or reduce a time or a size to what two brokers must agree on.
 	Convert func(value any) any
-	// Symbol makes the value broker-chosen. Fields with the same symbol share their pairs.
+	// Symbol marks the value as one that each broker chooses for itself, and names its kind, such as
+	// "MemberID". Kafka's and pawl's values are paired when they first appear, and must correspond from
+	// then on in all fields with that symbol.
 	Symbol string
 	// Ordered compares an array by position. Otherwise elements are matched by their names
 	// or ids, if they have any.
@@ -56,7 +58,7 @@ type Rule struct {
 	When func(Difference) bool
 	// Diverges ends the sequence, because the brokers' states now differ.
 	Diverges bool
-	// Rare says that a full run need not meet the difference.
+	// Rare exempts the rule from the check that every rule explains some difference in a full run.
 	Rare bool
 }
 
@@ -75,7 +77,7 @@ type Difference struct {
 	// Kafka and Pawl are the values. Error codes appear by name, strings are quoted, and an
 	// array element that one response lacks is [Absent].
 	Kafka, Pawl string
-	// Situation is that of the sequence when it sent the request.
+	// Situation is the value of [Sequence.Situation] when the request was sent.
 	Situation string
 	// Request is the request as Kafka decoded it.
 	Request kmsg.Request

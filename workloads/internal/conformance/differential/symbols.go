@@ -27,7 +27,8 @@ type symbolValue struct {
 
 func newSymbols() symbols { return symbols{map[symbolValue]any{}, map[symbolValue]any{}} }
 
-// isSentinel reports whether a value has a meaning of its own, so that both brokers must use it.
+// isSentinel reports whether a value has a meaning of its own, such as "none", so that both brokers must
+// use it. Negative and zero values do, except that 0 is an ordinary producer id.
 func isSentinel(symbol string, value any) bool {
 	v := reflect.ValueOf(value)
 	if v.CanInt() {
@@ -51,7 +52,8 @@ func (s symbols) pair(symbol string, kafka, pawl any) bool {
 	return true
 }
 
-// translate replaces Kafka's values in a request by pawl's. Unpaired values stay.
+// translate replaces Kafka's values in a request by pawl's, in place. Unpaired values stay. name is the
+// name of the field that holds v.
 func (s symbols) translate(v reflect.Value, name string) {
 	switch v.Kind() {
 	case reflect.Pointer:

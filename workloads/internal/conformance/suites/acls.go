@@ -17,6 +17,7 @@ func init() {
 	}})
 }
 
+// aclRules accept that Kafka closes the connection, or returns UNKNOWN_SERVER_ERROR, for an invalid enum.
 var aclRules = []d.Rule{
 	{Name: "invalid-acl", Field: "CreateACLs", Kafka: d.Closed, When: hasInvalidBinding, Diverges: true},
 	{Name: "invalid-acl", Field: "CreateACLs.Results.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: hasInvalidBinding, Diverges: true},
@@ -73,6 +74,7 @@ func administerACLs(s *d.Sequence) {
 	}
 }
 
+// anyACL returns the filter that matches every ACL of the principal.
 func anyACL(principal string) kmsg.DeleteACLsRequestFilter {
 	return kmsg.DeleteACLsRequestFilter{
 		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Principal: &principal,
@@ -88,6 +90,8 @@ func aclEnum[T ~int8](s *d.Sequence, lowest, highest T) T {
 	return lowest + T(s.IntN(int(highest-lowest)+1))
 }
 
+// binding returns a random ACL for the principal, which is usually valid. Operation 15 is Kafka's
+// highest, TWO_PHASE_COMMIT, which kmsg does not name.
 func (a aclAdmin) binding(principal string) kmsg.CreateACLsRequestCreation {
 	s := a.Sequence
 	return kmsg.CreateACLsRequestCreation{
@@ -101,6 +105,8 @@ func (a aclAdmin) binding(principal string) kmsg.CreateACLsRequestCreation {
 	}
 }
 
+// filter returns a random filter for the principal. Each other field either matches anything, as in f, or
+// has the value of the random ACL b.
 func (a aclAdmin) filter(principal string) kmsg.DeleteACLsRequestFilter {
 	s, f, b := a.Sequence, anyACL(principal), a.binding(principal)
 	return kmsg.DeleteACLsRequestFilter{
