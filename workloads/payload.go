@@ -10,12 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// A record's value in bytes, big endian:
+// Each record that a workload writes is identified by a unique number, a history.Value. The payload is the
+// encoding of that number, and is sent as the Kafka record's value. Its layout, big endian:
 //
-//	| value uint64 | crc32 IEEE uint32 of the value and the padding | padding |
+//	| number uint64 | crc32 IEEE uint32 of the number and the padding | padding |
 //
-// The padding is a function of the value, so that a reader can tell a record
-// whose bytes were changed, truncated or reordered, without knowing what was sent.
+// The padding is pseudo-random and depends only on the number. With the CRC, a reader can detect a
+// payload whose bytes were changed, truncated or reordered, without knowing what was sent.
 const (
 	valueAt   = 0
 	crcAt     = 8
@@ -28,12 +29,11 @@ const MinPayload = paddingAt
 // ErrPayload means that no workload client can have written a record's bytes.
 var ErrPayload = errors.New("not a workload's record")
 
-// AppendPayload appends the bytes of v to dst: size bytes, or MinPayload if
-// that is more.
+// AppendPayload appends the payload of v to dst: size bytes, or MinPayload if that is more.
 func AppendPayload(dst []byte, v history.Value, size int) []byte {
 	start := len(dst)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(v))
-	dst = append(dst, 0, 0, 0, 0)
+	dst = append(dst, 0, 0, 0, 0) // the CRC, which is set last
 	for x := scramble(uint64(v)); len(dst) < start+size; x = scramble(x) {
 		var word [8]byte
 		binary.BigEndian.PutUint64(word[:], x)
@@ -69,12 +69,13 @@ func scramble(x uint64) uint64 {
 	return x * 0x2545f4914f6cdd1d
 }
 
-// RecordKey returns the key of the record with value v. The key identifies the client that made v.
+// RecordKey returns the key of the record that v identifies. It is "c" followed by the high bits of v,
+// which identify the client that made v.
 func RecordKey(v history.Value) []byte {
 	return strconv.AppendUint([]byte("c"), uint64(v)>>clientShift, 10)
 }
 
-// clientShift is the bit position of the client's number in a value.
+// clientShift is the bit position at which a history.Value holds its client's number plus one.
 const clientShift = 40
 
 // MakeValue is the n-th value of a client, n counted from 0: unique in a run of

@@ -8,6 +8,10 @@
 // run the host heals its faults, calls Finish and continues until Finished. The
 // workload then reads the final state, which tells the checker the outcome of each
 // indeterminate operation.
+//
+// Each record, offset commit and config change carries a history.Value, a number that is unique in the
+// run, so that the checker can tell which write a read has observed. An operation's outcome is OK,
+// Failed (it has no effect) or Unknown (it may have taken effect, or may do so later).
 package workloads
 
 import (
@@ -24,9 +28,9 @@ type Workload interface {
 	// Next is the client's next operation, or false when the client has nothing
 	// to do at present. All randomness comes from rng.
 	Next(client history.Client, now history.Time, rng *rand.Rand) (Op, bool)
-	// Done reports the result of the operation that Next returned for the client. The host calls it
-	// exactly once per operation. An abandoned operation has the outcome Unknown and the return time
-	// history.Never.
+	// Done reports the result of the operation that Next returned for the client, with the times at
+	// which it was called and returned. The host calls it exactly once per operation. An abandoned
+	// operation has the outcome Unknown and the return time history.Never.
 	Done(client history.Client, op Op, call, ret history.Time, result Result)
 	// Finish starts the last phase, which reads the final state. Operations in flight are still
 	// recorded.
@@ -227,13 +231,15 @@ type Result struct {
 	Note  string // the error text, for reports
 }
 
-// Record adds an operation and its result to h.
+// Record adds an operation and its result to h. call and ret are the times at which it was called and
+// returned.
 func Record(h *history.History, client history.Client, op Op, call, ret history.Time, r Result) {
 	o := history.Operation{Client: client, Outcome: r.Outcome, Call: call, Return: ret, Note: r.Note}
 	ok := r.Outcome == history.OK
 	switch op := op.(type) {
 	case Append:
 		o.Kind, o.Partition = history.Append, op.Partition
+		// Weak tells the checker that the append may be lost even if it was acknowledged.
 		o.Values, o.Idempotent, o.Weak = op.Values, op.Idempotent, op.Acks != AcksAll
 		if ok {
 			o.Base = r.Base

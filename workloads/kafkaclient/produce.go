@@ -89,6 +89,7 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 	if err := c.Flush(ctx); err != nil {
 		return p.abandon(kind, err)
 	}
+	// Collect the result of each record. The first error decides the outcome of the whole append.
 	offsets := make([]int64, len(op.Values))
 	for range op.Values {
 		select {
@@ -101,6 +102,7 @@ func (p *producers) append(ctx context.Context, op workloads.Append) workloads.R
 			return p.abandon(kind, ctx.Err())
 		}
 	}
+	// The history describes an append by its base offset alone, so the offsets must be consecutive.
 	for i, o := range offsets {
 		if o != offsets[0]+int64(i) {
 			return unknown(fmt.Errorf("%d records went in more than one batch: offsets %v", len(offsets), offsets))
@@ -127,7 +129,7 @@ var definiteErrors = []error{
 
 // failureResult returns the outcome of a produce error: Failed if the batch was certainly not
 // appended, and otherwise Unknown. For an idempotent producer it is always Unknown, because an earlier
-// attempt may have appended the batch.
+// attempt may have appended the batch. Whenever the outcome is Unknown, it also closes the producer.
 func (p *producers) failureResult(kind producerKind, err error) workloads.Result {
 	if kind.idempotent {
 		return p.abandon(kind, err)

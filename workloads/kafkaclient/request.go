@@ -34,8 +34,9 @@ type route struct {
 	topicID [16]byte
 }
 
-// do executes any operation except an Append. After an error, a read has the outcome Failed, because
-// it has no effect. A commit has the outcome Unknown, because it may have been applied.
+// do executes a Read, ListEnd, ListStart, FetchCommitted or Commit. Any other operation fails. After an
+// error, an operation that only reads has the outcome Failed, because it has no effect. A commit has the
+// outcome Unknown, because it may have been applied.
 func (q *requester) do(ctx context.Context, op workloads.Op) workloads.Result {
 	var r workloads.Result
 	var err error
@@ -148,6 +149,7 @@ func parseFetch(op workloads.Read, answer *kmsg.FetchResponseTopicPartition) (wo
 	if fetched.Err != nil {
 		return workloads.Result{}, fmt.Errorf("fetch %s: %w", op.Partition, fetched.Err)
 	}
+	// Next is the offset for the following read, which must not move backwards.
 	r := workloads.Result{Next: max(op.From, history.Offset(next)), End: history.Offset(fetched.HighWatermark), Start: history.Offset(fetched.LogStartOffset)}
 	for _, rec := range fetched.Records {
 		v, err := workloads.ParsePayload(rec.Value)
@@ -209,6 +211,7 @@ func (q *requester) commit(ctx context.Context, op workloads.Commit) error {
 	topic.Topic, topic.TopicID = op.Partition.Topic, where.topicID
 	topic.Partitions = append(topic.Partitions, part)
 	req := kmsg.NewPtrOffsetCommitRequest()
+	// Generation -1 commits without being a member of the group.
 	req.Group, req.Generation = op.Group, -1
 	req.Topics = append(req.Topics, topic)
 	resp, err := req.RequestWith(ctx, q.client)

@@ -88,6 +88,7 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	}()
 	stop := context.AfterFunc(ctx, r.wake)
 	defer stop()
+	// When the main phase is over, start the final reads and wake the idle clients to execute them.
 	r.awaitLoad(ctx)
 	r.mu.Lock()
 	w.Finish()
@@ -97,6 +98,7 @@ func Run(ctx context.Context, c Config, w workloads.Workload) error {
 	case <-done:
 	case <-time.After(c.FinalWithin):
 	}
+	// Note whether the caller's context has ended, before cancel stops the remaining clients.
 	outer := context.Cause(ctx)
 	cancel()
 	<-done
@@ -130,7 +132,8 @@ func (r *runner) wake() {
 	r.changed.Broadcast()
 }
 
-// awaitLoad waits for the end of the main phase.
+// awaitLoad waits for the end of the main phase: until Duration has passed, all clients are idle, or ctx
+// ends.
 func (r *runner) awaitLoad(ctx context.Context) {
 	var over <-chan time.Time
 	if r.config.Duration > 0 {
@@ -156,6 +159,7 @@ func (r *runner) runClient(ctx context.Context, id history.Client) {
 		call := r.now()
 		result := r.do(ctx, p, op)
 		ret := r.now()
+		// The operation may still take effect at any later time, so it counts as never having returned.
 		if result.Outcome == history.Unknown {
 			ret = history.Never
 		}
@@ -177,6 +181,8 @@ func (r *runner) next(ctx context.Context, id history.Client, rng *rand.Rand) (w
 		if op, ok := r.workload.Next(id, r.now(), rng); ok {
 			return op, true
 		}
+		// The client is idle until another operation completes or the last phase starts. If all clients are
+		// idle, tell awaitLoad.
 		if r.idle++; r.idle == r.workload.Clients() {
 			select {
 			case r.allIdle <- struct{}{}:
@@ -186,6 +192,7 @@ func (r *runner) next(ctx context.Context, id history.Client, rng *rand.Rand) (w
 		r.changed.Wait()
 		r.idle--
 	}
+	// Wake the idle clients, so that they also see that the run is over.
 	r.changed.Broadcast()
 	return nil, false
 }

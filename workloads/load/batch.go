@@ -24,8 +24,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // codecLZ4 is the compression type in a batch's attributes.
 const codecLZ4 = 3
 
-// encodeBatch returns a batch of records whose values are the same random
-// bytes in every run.
+// encodeBatch returns an uncompressed batch with the given number of records and the timestamp millis. Each
+// value has size random bytes, which are the same in every run.
 func encodeBatch(records, size int, millis int64) []byte {
 	source := rand.NewChaCha8([32]byte{})
 	payload := encodeRecords(records, size, func(value []byte) { source.Read(value) })
@@ -38,6 +38,7 @@ func encodeLZ4Batch(records, size int, millis int64) ([]byte, error) {
 	const words, wordBytes = 256, 8
 	vocabulary, source := randomBytes(words*wordBytes), rand.New(rand.NewPCG(0, 0))
 	payload := encodeRecords(records, size, func(value []byte) {
+		// Fill the value with random words. The last one may be truncated.
 		for len(value) > 0 {
 			value = value[copy(value, vocabulary[source.IntN(words)*wordBytes:][:wordBytes]):]
 		}
@@ -56,6 +57,7 @@ func encodeLZ4Batch(records, size int, millis int64) ([]byte, error) {
 	return sealBatch(compressed.Bytes(), records, codecLZ4, millis), nil
 }
 
+// encodeRecords returns the records section of a batch. fill sets each value of size bytes.
 func encodeRecords(records, size int, fill func(value []byte)) (payload []byte) {
 	for i := range records {
 		value := make([]byte, size)
@@ -73,6 +75,7 @@ func encodeRecords(records, size int, fill func(value []byte)) (payload []byte) 
 func sealBatch(payload []byte, records int, attributes int16, millis int64) []byte {
 	batch := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, Attributes: attributes,
+		// Length counts the bytes after its own four.
 		Length:          int32(batchHeader - batchLengthAt - 4 + len(payload)),
 		LastOffsetDelta: int32(records - 1),
 		FirstTimestamp:  millis, MaxTimestamp: millis,

@@ -21,14 +21,14 @@ type Config struct {
 	SASL sasl.Mechanism
 
 	Topic string
-	// Partitions is the topic's partition count. The drivers spread their requests over all
-	// partitions.
+	// Partitions is the topic's partition count. Each connection of Produce cycles through the partitions
+	// that its broker leads. Each request in flight of Fetch stays with one partition.
 	Partitions int
 	// Replication is the number of replicas CreateTopic asks for; default 1.
 	Replication int
 
-	// Connections is the number of connections of a raw driver, and Depth the number of requests in
-	// flight on each. The defaults are 4 and 1.
+	// Connections is the number of connections of a raw driver, to all brokers together, and Depth the
+	// number of requests in flight on each. The defaults are 4 and 1.
 	Connections, Depth int
 	// Records is the number of records per batch of a raw driver; franz-go batches on its own.
 	// RecordSize is the size of a value in bytes. The defaults are 1000 and 1024.
@@ -84,6 +84,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.FetchBytes <= 0 {
 		c.FetchBytes = 1 << 20
 	}
+	// No count limits such a run: each connection stops at the end of its partition.
 	if c.Once {
 		c.Connections, c.Depth, c.Count = c.Partitions, 1, math.MaxInt64
 	}
@@ -104,13 +105,16 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// window is the measured period of a run.
+// window is the measured period of a run. It has one of three forms: a fixed period after a warm-up (begin
+// and end), a number of requests (count), or a deadline for sending, after which the outstanding responses
+// are still awaited and measured (end and drain).
 type window struct {
 	begin, end time.Time // zero means unbounded
 	count      int64     // requests, if not bounded by time
 	drain      bool      // responses after end are measured too
 }
 
+// window returns the window of a run that starts now.
 func (c Config) window() window {
 	if c.Count > 0 {
 		return window{count: c.Count}
@@ -130,14 +134,15 @@ func (w window) includes(t time.Time) bool {
 // over reports whether the window has ended at t.
 func (w window) over(t time.Time) bool { return !w.end.IsZero() && !t.Before(w.end) }
 
-// admits reports whether a sender may send another request at t. sent is the number that it has sent.
-// With drain, the first request is always allowed.
+// admits reports whether the time t still allows a sender to send a request. sent is the number that it has
+// sent: with drain, its first request is always allowed. The caller checks count itself.
 func (w window) admits(t time.Time, sent int64) bool { return !w.over(t) || w.drain && sent == 0 }
 
 // measure calls begin and end at the boundaries of the window and returns the time between them. It
 // returns once done is closed, which signals that the workers have finished and may end the window
 // early.
 func (w window) measure(begin, end func(), done <-chan struct{}) time.Duration {
+	// With a count or drain, the whole run is measured.
 	if w.end.IsZero() || w.drain {
 		begin()
 		start := time.Now()

@@ -19,6 +19,7 @@ const partitionStep = 5000
 func CreateTopic(ctx context.Context, cfg Config) error {
 	err := create(ctx, cfg, max(cfg.Partitions, 1))
 	grown := false
+	// The controller rejects too many partitions in one request with POLICY_VIOLATION.
 	if errors.Is(err, kerr.PolicyViolation) && cfg.Partitions > partitionStep {
 		err = create(ctx, cfg, partitionStep)
 		for n := partitionStep; n < cfg.Partitions && err == nil; n += partitionStep {
@@ -30,8 +31,9 @@ func CreateTopic(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("create topic %s: %w", cfg.Topic, err)
 	}
 	for {
-		// ErrConfig means too few partitions. After growing the topic, that only shows that the
-		// broker's metadata is behind, so retry.
+		// leaders waits until every partition has a leader, and returns ErrConfig if the topic has too few
+		// partitions. After growing the topic, that only shows that the broker's metadata is behind, so
+		// retry. Any other result is final.
 		if _, err := leaders(ctx, cfg); !grown || !errors.Is(err, ErrConfig) {
 			return err
 		}
@@ -57,7 +59,7 @@ func grow(ctx context.Context, cfg Config, partitions int) error {
 	return retry(ctx, cfg, request, func(r kmsg.Response) int16 { return r.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode })
 }
 
-// retry repeats a request while its response has a retriable error.
+// retry repeats a request while its response has a retriable error. code extracts the error code.
 func retry(ctx context.Context, cfg Config, request kmsg.Request, code func(kmsg.Response) int16) error {
 	for {
 		response, err := roundTripAny(ctx, cfg, request)

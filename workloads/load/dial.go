@@ -24,6 +24,7 @@ func dial(ctx context.Context, cfg Config, addr string) (*link, error) {
 	}
 	l := &link{sock: sock, in: bufio.NewReaderSize(sock, readBuffer)}
 	if cfg.SASL != nil {
+		// Until dial returns, the end of ctx closes the connection and so interrupts the login.
 		defer l.closeOnCancel(ctx)()
 		if err := l.authenticate(ctx, cfg.SASL, addr); err != nil {
 			sock.Close()

@@ -22,6 +22,7 @@ func Fetch(ctx context.Context, cfg Config) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	// run opens the connections, and keeps cfg.Depth requests of a driver in flight on each.
 	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {
 		return newFetcher(l, cfg, partitions, conn)
 	})
@@ -36,7 +37,7 @@ type fetcher struct {
 	frame                 []byte // the encoded request
 	partitionAt, offsetAt int    // positions of those fields in frame
 	cursors               []cursor
-	sent, answered        int
+	sent, answered        int    // counts that also serve as correlation ids and select the cursor
 	records               []byte // the batches of the last response
 }
 
@@ -44,9 +45,10 @@ type fetcher struct {
 type cursor struct {
 	partition int32
 	offset    int64
-	wrapped   bool // it has reached the high watermark
+	wrapped   bool // it has reached the high watermark and returned to offset 0
 }
 
+// fetchRequest returns a consumer's request for one partition, without a fetch session.
 func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.Version = fetchVersion
@@ -65,6 +67,10 @@ func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest 
 	return request
 }
 
+// newFetcher returns the driver of connection number conn, whose broker leads the given partitions. It
+// locates the partition and the offset in the encoded request by comparing it with encodings in which they
+// are -1. Each cursor stays with one partition, and each connection's cursors start where those of the
+// previous connection end.
 func newFetcher(l *link, cfg Config, partitions []int32, conn int) *fetcher {
 	frame := formatter.AppendRequest(nil, fetchRequest(cfg, 0, 0), 0)
 	f := &fetcher{
@@ -78,6 +84,8 @@ func newFetcher(l *link, cfg Config, partitions []int32, conn int) *fetcher {
 	return f
 }
 
+// send appends a request for the next cursor to buf. With once, it returns errFinished when that cursor has
+// read its whole partition.
 func (f *fetcher) send(buf []byte) ([]byte, error) {
 	c := f.cursors[f.sent%len(f.cursors)]
 	if f.once && c.wrapped {
@@ -90,6 +98,8 @@ func (f *fetcher) send(buf []byte) ([]byte, error) {
 	return append(buf, f.frame...), nil
 }
 
+// receive reads the response to the oldest request, advances its cursor past the complete batches, and
+// returns their record count and size. A cursor that reaches the high watermark starts again at offset 0.
 func (f *fetcher) receive() (records, bytes int64, err error) {
 	c := &f.cursors[f.answered%len(f.cursors)]
 	f.answered++
@@ -98,6 +108,7 @@ func (f *fetcher) receive() (records, bytes int64, err error) {
 		return 0, 0, err
 	}
 	for rest := f.records; len(rest) >= batchHeader; {
+		// A batch's length field counts only the bytes after its own four.
 		size := int64(int32(binary.BigEndian.Uint32(rest[batchLengthAt:]))) + batchLengthAt + 4
 		if size < batchHeader {
 			return 0, 0, fmt.Errorf("%w: batch of %d bytes", ErrAnswer, size)
@@ -114,6 +125,7 @@ func (f *fetcher) receive() (records, bytes int64, err error) {
 				return 0, 0, err
 			}
 		}
+		// The first batch may start before the requested offset.
 		records += next - max(base, c.offset)
 		bytes += size
 		c.offset = next
@@ -124,8 +136,8 @@ func (f *fetcher) receive() (records, bytes int64, err error) {
 	return records, bytes, nil
 }
 
-// read reads one response and leaves its record batches in f.records. It decodes the response in place
-// to keep the client cheap.
+// read reads one response and leaves its record batches in f.records. It decodes the response in place to
+// keep the client cheap, and so relies on the layout of version 11 with one topic and one partition.
 func (f *fetcher) read(correlation int32, c *cursor) (highWatermark int64, err error) {
 	// before covers the size, correlation id, throttle time, error code, session id and topic count.
 	// fixed adds the topic name, partition count, partition, error code, high watermark, last stable
@@ -143,12 +155,14 @@ func (f *fetcher) read(correlation int32, c *cursor) (highWatermark int64, err e
 	if err := kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[12:]))); err != nil {
 		return 0, fmt.Errorf("fetch: %w", err)
 	}
+	// size excludes its own 4 bytes. At least 8 bytes follow the fixed part; see tail below.
 	if size+4 < fixed+8 {
 		return 0, fmt.Errorf("%w: frame of %d bytes, want %d or more", ErrAnswer, size+4, fixed+8)
 	}
 	if head, err = f.link.in.Peek(fixed); err != nil {
 		return 0, err
 	}
+	// at is the position of the partition index, which the error code and the high watermark follow.
 	at := before + 2 + len(f.topic) + 4
 	if partition := int32(binary.BigEndian.Uint32(head[at:])); partition != c.partition {
 		return 0, fmt.Errorf("%w: partition %d, want %d", ErrAnswer, partition, c.partition)
@@ -157,6 +171,7 @@ func (f *fetcher) read(correlation int32, c *cursor) (highWatermark int64, err e
 		return 0, fmt.Errorf("fetch %s partition %d at offset %d: %w", f.topic, c.partition, c.offset, err)
 	}
 	highWatermark = int64(binary.BigEndian.Uint64(head[at+6:]))
+	// Skip the aborted transactions, which take 16 bytes each. A null list has the length -1.
 	aborted := int(max(int32(binary.BigEndian.Uint32(head[fixed-4:])), 0))
 	f.link.in.Discard(fixed + 16*aborted)
 	tail, err := f.link.in.Peek(8) // preferred read replica, length of records

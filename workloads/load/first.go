@@ -27,6 +27,7 @@ func First(ctx context.Context, addr, topic string) error {
 	create.Topics = append(create.Topics, wanted)
 	produce := produceRequest(Config{Topic: topic, Acks: -1}, encodeBatch(1, 100, time.Now().UnixMilli()), 0)
 
+	// A topic that already exists counts as success.
 	if err := retryDuringStartup(ctx, addr, create, func(r kmsg.Response) int16 {
 		code := r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode
 		if code == kerr.TopicAlreadyExists.Code {

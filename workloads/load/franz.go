@@ -15,6 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// This file has the drivers that use franz-go. Each runs its load in a goroutine, which closes done when
+// it has finished, while window.measure waits for that and times the measured period. The window also
+// says whether more may be sent (admits) and whether a result is measured (includes). If its count is
+// not 0, the run ends after that many records instead of after a time.
+
 // options returns the franz-go options for the load, followed by extra.
 func (c Config) options(extra []kgo.Opt) []kgo.Opt {
 	acks := kgo.AllISRAcks()
@@ -29,6 +34,7 @@ func (c Config) options(extra []kgo.Opt) []kgo.Opt {
 	case 1:
 		acks = kgo.LeaderAck()
 	}
+	// Idempotence requires acks=all.
 	if c.Acks != -1 {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
@@ -86,8 +92,8 @@ func FranzProduce(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 	return tally.result(ctx, elapsed, "produce to "+cfg.Topic)
 }
 
-// FranzLatency produces one record at a time and waits for its acknowledgement. It sends at most one
-// record per interval every, with a linger of 0.
+// FranzLatency produces one record at a time, with a linger of 0, and waits for its acknowledgement. every
+// is the interval between records; a slow acknowledgement delays the next one.
 func FranzLatency(ctx context.Context, cfg Config, every time.Duration, extra ...kgo.Opt) (Result, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -160,7 +166,8 @@ func FranzConsume(ctx context.Context, cfg Config, extra ...kgo.Opt) (Result, er
 	return tally.result(ctx, elapsed, "consume "+cfg.Topic)
 }
 
-// consumeOnce reads the topic's end records with a new client, and reports whether the run continues.
+// consumeOnce reads the whole topic with a new client, and reports whether the run continues. end is the
+// number of records in the topic. It updates tally without the lock, since it is the only writer.
 func consumeOnce(ctx context.Context, cfg Config, win window, end int64, tally *tally, extra []kgo.Opt) bool {
 	client, err := kgo.NewClient(append(cfg.options(extra),
 		kgo.ConsumeTopics(cfg.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
@@ -214,13 +221,14 @@ func ping(ctx context.Context, client *kgo.Client) error {
 
 // tally accumulates the results of a franz-go driver. add is safe for concurrent use.
 type tally struct {
-	failed    atomic.Pointer[error]
+	failed    atomic.Pointer[error] // the first error, which ends the run
 	mu        sync.Mutex
 	latencies []time.Duration
 
 	records, bytes int64
 }
 
+// add records the result of one record that was sent at the time since.
 func (t *tally) add(win window, since time.Time, bytes int64, err error) {
 	now := time.Now()
 	if err != nil {
@@ -237,6 +245,8 @@ func (t *tally) add(win window, since time.Time, bytes int64, err error) {
 	t.mu.Unlock()
 }
 
+// result returns the totals or the first error, with what as its prefix. An expired deadline of ctx is not
+// in itself an error.
 func (t *tally) result(ctx context.Context, elapsed time.Duration, what string) (Result, error) {
 	if err := t.failed.Load(); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", what, *err)

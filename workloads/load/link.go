@@ -39,7 +39,7 @@ var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID("pawl-load"))
 type link struct {
 	sock        net.Conn
 	in          *bufio.Reader
-	correlation int32
+	correlation int32 // correlation id of the last request
 }
 
 // closeOnCancel closes the connection when ctx ends, unless release is called first.
@@ -58,6 +58,7 @@ func (l *link) roundTrip(request kmsg.Request) (kmsg.Response, error) {
 		return nil, err
 	}
 	response := request.ResponseKind()
+	// Skip the header's tagged fields. An ApiVersions response never has them (KIP-511).
 	if response.IsFlexible() && response.Key() != int16(kmsg.ApiVersions) {
 		r := kbin.Reader{Src: frame}
 		kmsg.SkipTags(&r)
@@ -77,6 +78,7 @@ func (l *link) readResponse(correlation int32) ([]byte, error) {
 	if got := int32(binary.BigEndian.Uint32(head[4:])); got != correlation || size < 4 {
 		return nil, fmt.Errorf("%w: correlation id %d of %d bytes, want %d", ErrAnswer, got, size, correlation)
 	}
+	// size excludes its own 4 bytes. A response that fits the read buffer is returned without a copy.
 	if size+4 <= readBuffer {
 		frame, err := l.in.Peek(size + 4)
 		if err != nil {
@@ -145,6 +147,8 @@ func leaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 	}
 }
 
+// partitionsByLeader groups the first partitions of the response's only topic by their leader's address. It
+// returns ErrConfig if the topic has fewer, and a retriable error if one has no leader.
 func partitionsByLeader(response *kmsg.MetadataResponse, partitions int) (map[string][]int32, error) {
 	addr := addressesOf(response)
 	if len(response.Topics) != 1 {
@@ -211,6 +215,7 @@ func addressesOf(response *kmsg.MetadataResponse) map[int32]string {
 	return addrs
 }
 
+// pause waits before a retry, or returns the error of ctx if that ends first.
 func pause(ctx context.Context) error {
 	timer := time.NewTimer(setupPause)
 	defer timer.Stop()

@@ -30,6 +30,7 @@ func Produce(ctx context.Context, cfg Config) (Result, error) {
 			return Result{}, err
 		}
 	}
+	// run opens the connections, and keeps cfg.Depth requests of a driver in flight on each.
 	return run(ctx, cfg, func(l *link, conn int, partitions []int32) driver {
 		return newProducer(l, cfg, batch, newRoundRobin(partitions, conn, cfg.Connections))
 	})
@@ -43,8 +44,8 @@ type producer struct {
 	partitionAt int    // position of the partition in frame
 	errorAt     int    // position of the error code in a response
 	answered    int32  // correlation id of the last response
-	records     int64
-	bytes       int64
+	records     int64  // records per request
+	bytes       int64  // bytes of record values per request
 }
 
 func produceRequest(cfg Config, batch []byte, partition int32) *kmsg.ProduceRequest {
@@ -83,6 +84,8 @@ func firstDifference(a, b []byte) int {
 	return at
 }
 
+// send patches the next correlation id and partition into the request. It appends a small request to buf,
+// which the caller writes, and writes a large one itself.
 func (p *producer) send(buf []byte) ([]byte, error) {
 	p.link.correlation++
 	binary.BigEndian.PutUint32(p.frame[correlationAt:], uint32(p.link.correlation))
@@ -94,6 +97,8 @@ func (p *producer) send(buf []byte) ([]byte, error) {
 	return buf, err
 }
 
+// receive reads the next response. On success it looks only at the two bytes of the error code, without
+// decoding the rest.
 func (p *producer) receive() (records, bytes int64, err error) {
 	p.answered++
 	frame, err := p.link.readResponse(p.answered)

@@ -29,8 +29,8 @@ type worker struct {
 	link      *link
 	drive     driver
 	depth     int
-	left      int64 // requests that may still be sent, if bounded
-	tally     Result
+	left      int64  // requests that may still be sent, if the window has a count
+	tally     Result // totals of the measured responses
 	latencies []time.Duration
 }
 
@@ -43,6 +43,8 @@ func (w *worker) run(win window) error {
 	now := time.Now()
 	for {
 		buf = buf[:0]
+		// Add requests while the pipeline has room, the window is open, and this worker has not used up its
+		// share of the count, if there is one.
 		for ; sent-done < w.depth && win.admits(now, int64(sent)) && (win.count == 0 || w.left > 0); sent++ {
 			var err error
 			if buf, err = w.drive.send(buf); err == errFinished {
@@ -58,9 +60,11 @@ func (w *worker) run(win window) error {
 				return err
 			}
 		}
+		// Nothing is in flight and nothing more could be sent, so the worker has finished.
 		if sent == done {
 			return nil
 		}
+		// Wait for one response, and then read those that have already arrived in full.
 		for first := true; first || sent > done && w.link.ready(); first = false {
 			records, bytes, err := w.drive.receive()
 			if err != nil {
@@ -78,12 +82,15 @@ func (w *worker) run(win window) error {
 	}
 }
 
-// run connects, drives every connection, and adds up what they measured.
+// run connects, drives every connection, and adds up what they measured. drivers creates the driver of
+// connection number conn, given the partitions that it may use.
 func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partitions []int32) driver) (Result, error) {
 	led, err := leaders(ctx, cfg)
 	if err != nil {
 		return Result{}, err
 	}
+	// Connections are assigned to these entries in turn. There is one for each leader, with all of its
+	// partitions or, with cfg.Once, one for each partition.
 	type broker struct {
 		addr       string
 		partitions []int32
@@ -109,7 +116,9 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 			return Result{}, fmt.Errorf("connect: %w", err)
 		}
 		defer l.sock.Close()
+		// Until run returns, the end of ctx closes the connection and so interrupts its worker.
 		defer l.closeOnCancel(ctx)()
+		// Divide the count evenly. The first connections take the remainder.
 		share := cfg.Count / int64(cfg.Connections)
 		if int64(i) < cfg.Count%int64(cfg.Connections) {
 			share++
@@ -127,6 +136,7 @@ func run(ctx context.Context, cfg Config, drivers func(l *link, conn int, partit
 	}
 	done := make(chan struct{})
 	go func() { group.Wait(); close(done) }()
+	// measure blocks until all workers have finished.
 	total := Result{Elapsed: win.measure(cfg.Begin, cfg.End, done)}
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, io.EOF) {
 		return Result{}, err
@@ -151,6 +161,7 @@ type roundRobin struct {
 	at         int
 }
 
+// newRoundRobin spaces the starting points of the connections evenly over the partitions.
 func newRoundRobin(partitions []int32, conn, connections int) roundRobin {
 	return roundRobin{partitions, conn * max(len(partitions)/connections, 1) % len(partitions)}
 }

@@ -100,7 +100,9 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 	w.inFlight++
 	group := w.config.Groups[rng.IntN(len(w.config.Groups))]
 	p := w.config.Partitions[rng.IntN(len(w.config.Partitions))]
+	// A negative dice selects a commit, the next DeletePerMille values a deletion, and the rest a fetch.
 	dice := rng.IntN(1000) - w.config.CommitPerMille
+	// A quarter of the operations go to partitions whose topic may be deleted.
 	if n := len(w.config.Fleeting); n > 0 && rng.IntN(4) == 0 {
 		p = w.config.Fleeting[rng.IntN(n)]
 	}
@@ -149,10 +151,12 @@ func (w *Workload) Done(id history.Client, op workloads.Op, call, ret history.Ti
 	} else {
 		workloads.Record(&w.history, id, op, call, ret, r)
 	}
+	// The operation belongs to the main phase, although it may have completed after Finish.
 	if w.finalFetches == nil || w.assigned[id] < 0 {
 		w.inFlight--
 		return
 	}
+	// It was a final fetch. If it failed, nextFinalFetch assigns it again.
 	w.done[w.assigned[id]] = r.Outcome == history.OK
 	w.assigned[id] = -1
 }

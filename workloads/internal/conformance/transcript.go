@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Call identifies one request of a run.
+// Call identifies one request of a run: the name of its case, the caller that sent it, and its API version.
 type Call struct {
 	Case    string
 	Caller  string
@@ -29,8 +29,8 @@ func (d Difference) String() string {
 	return fmt.Sprintf("%s, versions %v, callers %v\n got %s\nwant %s", d.Case, d.Versions, d.Callers, d.Got, d.Want)
 }
 
-// Compare returns the entries of got whose response differs from that in want, or
-// that want lacks.
+// Compare returns the entries of got whose response differs from that in want, or that want lacks. Entries
+// of one case with the same pair of responses are merged into one Difference.
 func Compare(got, want []Entry) (differences []Difference) {
 	wanted := map[Call]string{}
 	for _, e := range want {

@@ -154,8 +154,8 @@ func (p *Process) AwaitLines(ctx context.Context, text string) (lines string, er
 	return lines, err
 }
 
-// AwaitReady waits until `pawl serve` has printed that it accepts requests, and fails
-// if it has exited since. The log must have the standard output.
+// AwaitReady waits until `pawl serve` has printed the line "ready", which means that it accepts requests.
+// It fails if the process has exited, even after printing the line. The log must have the standard output.
 func (p *Process) AwaitReady(ctx context.Context) error {
 	return p.Await(ctx, logPollInterval, func() error {
 		log, err := p.Log()

@@ -20,7 +20,8 @@ func CPU(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	// The second field is a name in brackets that may hold anything.
+	// The second field is the command name in parentheses, which may contain spaces and parentheses. After
+	// it, the fields at indexes 11 and 12 are utime and stime; see proc(5).
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) < 13 {
 		return 0, fmt.Errorf("%s: too few fields in %q", path(pid, "stat"), stat)
@@ -39,7 +40,7 @@ func MemoryBytes(pid int, name string) (int64, error) {
 	return kib << 10, err
 }
 
-// ResetPeakMemory sets VmHWM to the current resident size.
+// ResetPeakMemory sets VmHWM to the current resident size. "5" is the clear_refs command for that.
 func ResetPeakMemory(pid int) error { return os.WriteFile(path(pid, "clear_refs"), []byte("5"), 0) }
 
 // ReadBytes returns how much a process has caused to be read from storage.

@@ -125,6 +125,7 @@ func (c *Cluster) read(topic string, committed bool) (logs []Log) {
 			return fmt.Errorf("read %s: %w", topic, err)
 		}
 		readAt := time.Now()
+		// A retry skips the partitions that earlier attempts have read.
 		for _, p := range topics[topic].Partitions.Sorted()[len(logs):] {
 			log, err := c.readPartition(client, topics[topic].ID, p, starts[topic][p.Partition].Offset, committed)
 			if err != nil {
@@ -164,6 +165,7 @@ func (c *Cluster) readPartition(client *kgo.Client, id kadm.TopicID, p kadm.Part
 		}
 		log.Records, log.End = append(log.Records, got.Records...), next
 		log.Bytes += int64(len(resp.Topics[0].Partitions[0].RecordBatches))
+		// The log ends at the high watermark or, for read_committed, at the last stable offset.
 		if next >= got.HighWatermark || committed && next >= got.LastStableOffset {
 			return log, nil
 		}
@@ -200,6 +202,7 @@ func (c *Cluster) Produce(n *Node, topic string, partition int32, batch []byte) 
 // Leader returns the node that leads a partition, once there is one.
 func (c *Cluster) Leader(topic string, partition int32) *Node {
 	c.t.Helper()
+	// Node ids start at 1.
 	return c.Nodes[c.AwaitPartition(topic, partition, func(kadm.PartitionDetail) bool { return true }).Leader-1]
 }
 

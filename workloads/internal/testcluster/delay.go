@@ -32,6 +32,7 @@ func (c *Cluster) DelayPeers() *PeerDelay {
 			c.t.Fatal(err)
 		}
 		c.t.Cleanup(func() { l.Close() })
+		// The node listens on target, and the voter list gives the other nodes the proxy's address.
 		target := FreeAddress(c.t)
 		voters = append(voters, fmt.Sprintf("%d@%s", n.ID, l.Addr()))
 		n.Settings = append(n.Settings, "pawl.peer.listen="+target)
@@ -42,11 +43,13 @@ func (c *Cluster) DelayPeers() *PeerDelay {
 		})
 	}
 	for _, n := range c.Nodes {
+		// This overrides the voter list that New set.
 		n.Settings = append(n.Settings, "controller.quorum.voters="+strings.Join(voters, ","))
 	}
 	return &delay
 }
 
+// proxy connects to target and forwards in both directions, until both have ended or ctx is done.
 func (d *PeerDelay) proxy(ctx context.Context, in net.Conn, target string) {
 	out, err := net.Dial("tcp", target)
 	if err != nil {
@@ -60,7 +63,8 @@ func (d *PeerDelay) proxy(ctx context.Context, in net.Conn, target string) {
 	reverse.Wait()
 }
 
-// copy forwards src to dst until src ends, and closes dst.
+// copy forwards src to dst until src ends, and closes dst. It reads ahead and writes each chunk when its
+// delay has passed, so that the delays of successive chunks overlap.
 func (d *PeerDelay) copy(dst, src net.Conn) {
 	type chunk struct {
 		data []byte
@@ -80,6 +84,7 @@ func (d *PeerDelay) copy(dst, src net.Conn) {
 	for c := range inFlight {
 		time.Sleep(time.Until(c.due))
 		if _, err := dst.Write(c.data); err != nil {
+			// This stops the reader. The loop goes on, so that the reader cannot block on inFlight.
 			src.Close()
 		}
 	}

@@ -51,6 +51,8 @@ func (p *Producer) StartLimited(bytesPerSecond, limitBytes int64) {
 	p.stop = cancel
 	const ticksPerSecond = 10
 	p.running.Go(func() {
+		// This is a token bucket: each tick adds credit, in bytes, and each record uses some. An overdraft
+		// is carried to the next tick.
 		for tick, credit := time.Tick(time.Second/ticksPerSecond), int64(0); ctx.Err() == nil; <-tick {
 			for credit += bytesPerSecond / ticksPerSecond; credit > 0 && limitBytes > 0 && ctx.Err() == nil; {
 				size := p.send()
@@ -60,8 +62,9 @@ func (p *Producer) StartLimited(bytesPerSecond, limitBytes int64) {
 	})
 }
 
-// send produces the next record and returns its size. It blocks while the client's
-// buffer is full.
+// send produces the next record and returns its size. It blocks while the client's buffer is full. This is
+// the partition's only producer, so the record's offset must equal the number of records sent to the
+// partition before it.
 func (p *Producer) send() int64 {
 	partition := p.sent / burst % p.Topic.Partitions
 	offset := int64(len(p.timestamps[partition]))
@@ -116,8 +119,8 @@ func (p *Producer) Stop() {
 // Close releases the connections of a stopped producer before the test ends.
 func (p *Producer) Close() { p.client.Close() }
 
-// Verify reads the topic of a stopped producer and fails the test if a record is
-// wrong, or missing although the given policy does not allow that.
+// Verify reads the topic of a stopped producer and returns its partitions. It fails the test if a record is
+// wrong, or is missing although neither the compaction nor the retention in allowed could have removed it.
 func (p *Producer) Verify(allowed Cleanup) []testcluster.Log {
 	p.t.Helper()
 	topic := p.Topic

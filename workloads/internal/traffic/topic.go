@@ -53,6 +53,8 @@ func keyAt(offset int64) (key string, tombstone bool) {
 	switch {
 	case offset < coldKeys:
 		return fmt.Sprint("cold", offset), false
+	// In each period of 16 offsets, one record writes a new temporary key, and a later one deletes the key
+	// of the previous period.
 	case offset%period == 5:
 		return fmt.Sprint("temporary", offset/period+1), false
 	case offset%period == 13:
@@ -61,6 +63,8 @@ func keyAt(offset int64) (key string, tombstone bool) {
 	return fmt.Sprint("hot", offset%hotKeys), false
 }
 
+// record returns the record that belongs at an offset. Its value repeats the topic, partition and offset,
+// up to about ValueBytes.
 func (t Topic) record(partition int32, offset int64) *kgo.Record {
 	key, tombstone := keyAt(offset)
 	r := &kgo.Record{Topic: t.Name, Partition: partition, Key: []byte(key)}
@@ -95,12 +99,15 @@ func (t Topic) checkLog(log testcluster.Log, produced []int64) error {
 	if t.Cleanup.Compact {
 		return checkLatestValues(log)
 	}
+	// Without compaction the log has no gaps, and only retention may remove records from its start.
 	if int64(len(log.Records)) != log.End-log.Start {
 		return fmt.Errorf("%d records in [%d, %d)", len(log.Records), log.Start, log.End)
 	}
 	if log.Start == 0 {
 		return nil
 	}
+	// The deletion was allowed if at least RetentionBytes remain, or if the newest deleted record had
+	// reached RetentionTime.
 	c, age := t.Cleanup, log.ReadAt.Sub(time.UnixMilli(produced[log.Start-1]))
 	if c.RetentionBytes > 0 && log.Bytes >= c.RetentionBytes || c.RetentionTime > 0 && age >= c.RetentionTime {
 		return nil

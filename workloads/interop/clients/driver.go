@@ -36,8 +36,10 @@ func (d *driver) execute(verb, arg string) (result string, err error) {
 	switch verb {
 	case "init":
 		cfg := saramaConfig(sarama.V4_1_0_0, "none")
+		// sarama requires one request in flight for idempotence. An empty arg means no transactions.
 		cfg.Producer.Idempotent, cfg.Net.MaxOpenRequests = true, 1
 		cfg.Producer.Transaction.ID, cfg.Producer.Transaction.Timeout = arg, 10*time.Minute
+		// The tests restart the brokers, so the producer must keep retrying meanwhile.
 		cfg.Producer.Retry.Max, cfg.Producer.Transaction.Retry.Max, cfg.Metadata.Retry.Max = 300, 300, 300
 		d.producer, err = sarama.NewSyncProducer(d.brokers, cfg)
 	case "begin":

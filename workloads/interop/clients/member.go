@@ -25,6 +25,7 @@ func untilStdinCloses() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
+// got prints the line by which the test learns that a record was consumed.
 func got(partition int, offset int64) { fmt.Printf("got %d %d\n", partition, offset) }
 
 var saramaStrategies = map[string]sarama.BalanceStrategy{
@@ -49,6 +50,7 @@ func saramaMember(addr, topic, group, strategy, version string) error {
 	}
 	ctx, cancel := untilStdinCloses()
 	defer cancel()
+	// failed never carries an error. It is closed once all of the group's errors have been printed.
 	failed := make(chan error, 1)
 	go func() {
 		for err := range g.Errors() {
@@ -56,6 +58,7 @@ func saramaMember(addr, topic, group, strategy, version string) error {
 		}
 		close(failed)
 	}()
+	// Consume returns at each rebalance.
 	for ctx.Err() == nil {
 		if err := g.Consume(ctx, []string{topic}, saramaHandler{}); err != nil {
 			return err

@@ -17,6 +17,7 @@ type reader struct {
 	fetchBytes  int
 }
 
+// read implements the read command with the named client. args are ADDRESS TOPIC FROM LAST FETCH_BYTES.
 func read(client string, args []string) error {
 	var r reader
 	if _, err := fmt.Sscan(strings.Join(args, " "), &r.addr, &r.topic, &r.from, &r.last, &r.fetchBytes); err != nil {

@@ -12,6 +12,8 @@ var saramaCodecs = map[string]sarama.CompressionCodec{
 	"none": sarama.CompressionNone, "gzip": sarama.CompressionGZIP, "snappy": sarama.CompressionSnappy, "lz4": sarama.CompressionLZ4, "zstd": sarama.CompressionZSTD,
 }
 
+// saramaConfig returns a configuration with acks=all and manual partitioning, in which sarama assumes a
+// broker of version v.
 func saramaConfig(v sarama.KafkaVersion, codec string) *sarama.Config {
 	cfg := sarama.NewConfig()
 	cfg.Version = v
@@ -96,6 +98,8 @@ func saramaSync(addr, topic string, cfg *sarama.Config) error {
 	return nil
 }
 
+// saramaAsync writes the test records with an asynchronous producer, and checks that each one succeeds.
+// sarama requires that both result channels are drained until it closes them.
 func saramaAsync(addr, topic string, cfg *sarama.Config) error {
 	p, err := sarama.NewAsyncProducer([]string{addr}, cfg)
 	if err != nil {
@@ -125,6 +129,7 @@ func saramaAsync(addr, topic string, cfg *sarama.Config) error {
 	return nil
 }
 
+// saramaConsume reads partition 0 from its start and checks the first n records.
 func saramaConsume(addr, topic string, n int, cfg *sarama.Config) error {
 	c, err := sarama.NewConsumer([]string{addr}, cfg)
 	if err != nil {

@@ -1,6 +1,10 @@
 // Package contest benchmarks pawl against the null broker. Each system runs in its
 // own process under the same load, in alternating rounds, and the medians are
 // compared. Most targets are ratios, because absolute speeds on a shared machine vary.
+//
+// The null broker (package nullbroker) is a minimal server that shows what the machine allows. A Goal is
+// one benchmark. It consists of entries, each of which runs one load against one system, and of bounds,
+// which are the targets for the entries' results.
 package contest
 
 import (
@@ -127,7 +131,7 @@ type Outcome struct {
 	columns []Metric
 }
 
-// Run runs one benchmark.
+// Run runs every entry of a goal once per round, and checks the goal's bounds against the medians.
 func Run(ctx context.Context, g Goal, cfg Config) (Outcome, error) {
 	name := cmp.Or(g.Name, g.ID)
 	samples := make([][]Sample, len(g.Entries))
@@ -192,6 +196,8 @@ func median(samples []Sample) Sample {
 	return m
 }
 
+// judge checks the bound against the medians, which are keyed by entry name. A ratio is unknown if either
+// value is missing or the divisor is not positive.
 func (b Bound) judge(medians map[string]Sample) Verdict {
 	word := "at most"
 	if b.AtLeast {
@@ -235,6 +241,7 @@ func measure(ctx context.Context, p *Process, cfg load.Config, run func(context.
 			s[SyncsPerReq] = (after.syncs - before.syncs) / float64(r.Requests)
 		}
 	}
+	// VmHWM is the peak resident memory since the processes started.
 	if peak, err := p.memory("VmHWM"); err == nil {
 		s[PeakMemory] = mib(peak)
 	}

@@ -18,8 +18,12 @@ type Systems struct {
 
 const topic = "bench"
 
-// Goals returns all benchmarks. A Bound's fields are, in order: the metric, the entry, the entry to
-// divide by, whether the limit is a minimum, and the limit.
+// Goals returns all benchmarks. An Entry's fields are, in order: its name, the system, and the function
+// that runs the load. A Bound's fields are the metric, the entry, the entry to divide by, whether the limit
+// is a minimum, and the limit.
+//
+// In the descriptions, "raw" is the load generator that sends pre-encoded requests, "1000 x 1 KiB" is the
+// number and size of the records in a batch, and "64 connections x 4" has four requests in flight on each.
 func Goals(s Systems) []Goal {
 	pawl, fsync := s.Pawl(1), s.Null("fsync", 1)
 	pawl3, fsync3 := s.Pawl(3), s.Null("fsync", 3)
@@ -178,6 +182,7 @@ func producePartitions(partitions int) func(context.Context, *Process, Config) (
 	}
 }
 
+// fetch fills the topic with about cfg.FetchRecords records, and measures reading them repeatedly.
 func fetch(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	c := loadOf(p, cfg)
 	if err := prepare(ctx, p, c); err != nil {
@@ -225,6 +230,7 @@ func idle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	if err := sleep(ctx, min(cfg.Settle, 2*time.Second)); err != nil {
 		return nil, err
 	}
+	// VmRSS is the resident memory.
 	empty, err := p.memory("VmRSS")
 	if err != nil {
 		return nil, err
@@ -237,6 +243,7 @@ func idle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 		if err := load.CreateTopic(ctx, c); err != nil {
 			return nil, err
 		}
+		// One connection cycles through the partitions, so each gets exactly one record.
 		c.Connections, c.Records, c.RecordSize, c.Count = 1, 1, 100, perTopic
 		if _, err := load.Produce(ctx, c); err != nil {
 			return nil, err
@@ -271,6 +278,7 @@ func idle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 // manyPartitions measures a cluster with many empty partitions: the time to create a topic, to list
 // all topics, and to elect new leaders after a node is killed.
 func manyPartitions(ctx context.Context, p *Process, cfg Config) (Sample, error) {
+	// CreateGrowth compares the median creation times of the first few and the last few topics.
 	const topics, few = 100, 10
 	if err := p.ready(ctx); err != nil {
 		return nil, err
@@ -301,6 +309,7 @@ func manyPartitions(ctx context.Context, p *Process, cfg Config) (Sample, error)
 		PerReplica: float64(full-empty) / 1024 / float64(total*len(p.nodes)),
 	}
 	began := time.Now()
+	// Led requests the metadata of all topics, and counts the partitions by leader.
 	if led, err := load.Led(ctx, p.Addr); err != nil || led.Partitions != total {
 		return nil, fmt.Errorf("%d partitions are listed, want %d: %w", led.Partitions, total, err)
 	}
@@ -320,6 +329,7 @@ func manyPartitions(ctx context.Context, p *Process, cfg Config) (Sample, error)
 		if err != nil {
 			return nil, fmt.Errorf("fail over: %w", err)
 		}
+		// The failover is complete when the killed node leads no partition and none lacks a leader.
 		if led.By[victim.Listen] == 0 && led.Nobody == 0 {
 			break
 		}

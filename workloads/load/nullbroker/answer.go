@@ -15,6 +15,7 @@ import (
 // limits is the range of served versions of an API, and its first flexible version (KIP-482) or -1.
 type limits struct{ min, max, flexible int16 }
 
+// served has the limits of each served API, by API key.
 var served = map[int16]limits{
 	int16(kmsg.Produce):        {3, 9, 9},
 	int16(kmsg.Fetch):          {11, 11, -1},
@@ -64,6 +65,8 @@ func (b *Broker) answer(request kmsg.Request, forwarded bool) kmsg.Response {
 	return response
 }
 
+// metadata lists the brokers and describes the requested topics, which it creates if the request allows
+// that. Every broker is a replica of every partition, and the leaders are assigned round-robin.
 func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.MetadataResponse) {
 	var ids []int32
 	for i, addr := range b.cluster() {
@@ -80,6 +83,7 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 	for _, t := range request.Topics {
 		names = append(names, *t.Topic)
 	}
+	// A null list asks for all topics, as does an empty one in version 0.
 	if request.Topics == nil || request.Version == 0 && len(names) == 0 {
 		names = b.names()
 	}
@@ -90,6 +94,7 @@ func (b *Broker) metadata(request *kmsg.MetadataRequest, response *kmsg.Metadata
 		if create {
 			t, _, _ = b.create(name, b.cfg.Partitions, false)
 		} else {
+			// With false, this only looks the topic up.
 			t, _ = b.topic(name, 0, false)
 		}
 		if t == nil {
@@ -158,7 +163,11 @@ func (b *Broker) listOffsets(request *kmsg.ListOffsetsRequest, response *kmsg.Li
 	}
 }
 
+// handleProduce forwards a client's request to the other brokers, appends its batches and buffers the
+// response. conn.flush sends the response, after the sync and the other brokers' acknowledgements.
 func (c *conn) handleProduce(h header, body []byte) error {
+	// The connection reuses both values to avoid allocations. After UnsafeReadFrom, the request points into
+	// body, so it is valid only during this call.
 	request, response := &c.produce, &c.produced
 	request.Version, response.Version = h.version, h.version
 	if err := request.UnsafeReadFrom(body); err != nil {
@@ -222,12 +231,15 @@ func (c *conn) handleFetch(h header, body []byte) error {
 	}
 	var deadline <-chan time.Time
 	for {
+		// Register for the signal of new data before looking for data, so that no append is missed. Every
+		// path through the loop ends the registration with done.
 		appended := c.broker.appended.listen()
 		enough := c.findRegions(request)
 		if enough || c.broker.closing() {
 			c.broker.appended.done()
 			break
 		}
+		// This is the first wait.
 		if deadline == nil {
 			if err := c.flush(); err != nil {
 				c.broker.appended.done()
@@ -249,8 +261,9 @@ func (c *conn) handleFetch(h header, body []byte) error {
 	return c.sendFetched(h, request)
 }
 
-// findRegions sets c.regions to the available data of each requested partition. It reports whether the
-// fetch can complete: it has MinBytes or an error.
+// findRegions sets c.regions to the available data of each requested partition, in request order. A region
+// is a range of whole batches in the partition's file. It reports whether the fetch can complete: it has
+// MinBytes or an error.
 func (c *conn) findRegions(request *kmsg.FetchRequest) (enough bool) {
 	c.regions = c.regions[:0]
 	left := int64(request.MaxBytes)
@@ -262,6 +275,7 @@ func (c *conn) findRegions(request *kmsg.FetchRequest) (enough bool) {
 			p := t.partition(q.Partition)
 			switch {
 			case p == nil:
+				// An unknown partition is reported as OFFSET_OUT_OF_RANGE too.
 				r.outOfRange = true
 			case left > 0:
 				r = p.fetch(q.FetchOffset, min(left, int64(q.PartitionMaxBytes)))
@@ -278,7 +292,9 @@ func (c *conn) findRegions(request *kmsg.FetchRequest) (enough bool) {
 	return enough || total >= int64(request.MinBytes)
 }
 
-// sendFetched writes a Fetch response of version 11 with the regions in it.
+// sendFetched writes a Fetch response of version 11 with the data of c.regions. It encodes the response by
+// hand, so that the records can be sent straight from their files. What follows the last records stays in
+// c.out until the next flush.
 func (c *conn) sendFetched(h header, request *kmsg.FetchRequest) error {
 	frame := len(c.out)
 	c.out = append(c.out, 0, 0, 0, 0)
@@ -318,6 +334,7 @@ func (c *conn) sendFetched(h header, request *kmsg.FetchRequest) error {
 // version 11, without its records.
 const fetchedPartition = 4 + 2 + 8 + 8 + 8 + 4 + 4 + 4
 
+// appendPartition appends the fields of a partition that precede its records.
 func (c *conn) appendPartition(partition int32, r region) {
 	var code int16
 	if r.outOfRange {

@@ -69,10 +69,10 @@ type Config struct {
 type Broker struct {
 	cfg      Config
 	listener net.Listener
-	appended notifier
-	syncs    atomic.Int64
-	nextID   atomic.Int64 // producer ids
-	work     sync.WaitGroup
+	appended notifier       // signals new data to waiting fetches
+	syncs    atomic.Int64   // number of fdatasync calls
+	nextID   atomic.Int64   // producer ids
+	work     sync.WaitGroup // the accept loop and the connections' goroutines
 
 	mu     sync.Mutex
 	topics map[string]*topic
@@ -203,9 +203,9 @@ func (t *topic) partition(i int32) *partition {
 
 // notifier wakes all waiting fetches when any partition has new data.
 type notifier struct {
-	waiting atomic.Int32
+	waiting atomic.Int32 // listeners that have not called done; without any, notify skips the lock
 	mu      sync.Mutex
-	signal  chan struct{}
+	signal  chan struct{} // created by listen, closed and cleared by notify
 }
 
 // listen returns a channel that the next notify closes. The caller must check for data after listen

@@ -33,6 +33,8 @@ type conn struct {
 	dirty  []written
 	topics map[string]*topic // those looked up before
 
+	// These are reused for each Produce and Fetch, to avoid allocations. produced is the Produce response,
+	// and regions are the file ranges that the Fetch returns.
 	produce  kmsg.ProduceRequest
 	produced kmsg.ProduceResponse
 	fetch    kmsg.FetchRequest
@@ -64,6 +66,7 @@ func (c *conn) serve() {
 	}()
 	for {
 		err := c.handleNext()
+		// Handle the requests that are already buffered too, so that they share one sync and one write.
 		for err == nil && c.hasRequest() && len(c.out) < maxUnsent {
 			err = c.handleNext()
 		}
@@ -83,9 +86,11 @@ func (c *conn) handleNext() error {
 		return err
 	}
 	size := int(int32(binary.BigEndian.Uint32(head)))
+	// A request has at least an API key, a version and a correlation id.
 	if size < 8 || size > maxFrame {
 		return fmt.Errorf("%w: %d bytes", errFrame, size)
 	}
+	// size excludes its own 4 bytes. A request that fits the read buffer is handled in place.
 	if size+4 <= readBuffer {
 		frame, err := c.in.Peek(size + 4)
 		if err != nil {
@@ -119,6 +124,7 @@ func (c *conn) hasRequest() bool {
 // the buffered responses.
 func (c *conn) flush() error {
 	for _, w := range c.dirty {
+		// commit returns once the partition's file is synced up to the position.
 		if err := w.partition.commit(w.position); err != nil {
 			return err
 		}
@@ -150,12 +156,14 @@ func (c *conn) handle(frame []byte) error {
 	h := header{key: r.Int16(), version: r.Int16(), correlation: r.Int32()}
 	client := r.NullableString()
 	h.forwarded = client != nil && *client == forwarderClientID
+	// limits has the served versions of the API and its first flexible version, or -1 if there is none.
 	limits, ok := served[h.key]
 	if !ok {
 		return fmt.Errorf("%w: api key %d", errFrame, h.key)
 	}
 	if h.version < limits.min || h.version > limits.max {
 		if h.key == int16(kmsg.ApiVersions) {
+			// Respond with UNSUPPORTED_VERSION and the served versions, so that the client can retry.
 			return c.unsupported(h)
 		}
 		return fmt.Errorf("%w: %s version %d", errFrame, kmsg.NameForKey(h.key), h.version)
@@ -202,6 +210,7 @@ func (c *conn) lookup(name string) *topic {
 	}
 	t, _ := c.broker.topic(name, 0, false)
 	if t != nil {
+		// name may point into the read buffer.
 		c.topics[strings.Clone(name)] = t
 	}
 	return t

@@ -40,12 +40,14 @@ func dialFollower(addr string) (*follower, error) {
 
 // send adds a header to an encoded request body and sends it. It does not wait for the response.
 func (f *follower) send(h header, body []byte) error {
+	// The first 4 bytes are for the frame's size, which is set last.
 	head := make([]byte, 4, 4+8+2+len(forwarderClientID)+1)
 	head = binary.BigEndian.AppendUint16(head, uint16(h.key))
 	head = binary.BigEndian.AppendUint16(head, uint16(h.version))
 	head = binary.BigEndian.AppendUint32(head, uint32(h.correlation))
 	head = binary.BigEndian.AppendUint16(head, uint16(len(forwarderClientID)))
 	head = append(head, forwarderClientID...)
+	// In a flexible version, the header ends with an empty list of tagged fields.
 	if limits := served[h.key]; limits.flexible >= 0 && h.version >= limits.flexible {
 		head = append(head, 0)
 	}

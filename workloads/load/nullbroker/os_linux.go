@@ -28,6 +28,8 @@ func sendFile(sock *net.TCPConn, f *os.File, from, size int64) error {
 		return err
 	}
 	var failed error
+	// When the callback returns false, Write waits until the socket is writable and calls it again.
+	// Sendfile advances from.
 	err = raw.Write(func(fd uintptr) bool {
 		for size > 0 {
 			sent, err := unix.Sendfile(int(fd), int(f.Fd()), &from, int(min(size, maxChunk)))

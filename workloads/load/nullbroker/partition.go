@@ -31,6 +31,9 @@ var (
 //
 // Invariant: synced <= end, committed <= next; [0, synced) of the file holds the
 // records [0, committed).
+//
+// In the modes that store records without syncing, synced and committed advance with each write. In the
+// modes that store nothing, only next advances.
 type partition struct {
 	broker *Broker
 	path   string
@@ -62,7 +65,7 @@ func (p *partition) close() {
 	}
 }
 
-// cut returns the batch at the start of buf, and the rest.
+// cut returns the batch at the start of buf, and the rest. If check is set, it verifies the batch's CRC.
 func cut(buf []byte, check bool) (batch, rest []byte, err error) {
 	if len(buf) < batchHeader {
 		return nil, nil, errCorrupt
@@ -122,7 +125,9 @@ func (p *partition) write(batches []byte) (err error) {
 	index := len(p.index)
 	for rest := batches; len(rest) > 0; {
 		var batch []byte
+		// produce has already validated the batches.
 		batch, rest, _ = cut(rest, false)
+		// Set the base offset and the leader epoch in place. The CRC covers neither.
 		binary.BigEndian.PutUint64(batch, uint64(next))
 		binary.BigEndian.PutUint32(batch[epochAt:], 0)
 		p.index = append(p.index, batchAt{base: next, position: position})
@@ -190,6 +195,7 @@ func (p *partition) fetch(offset, maxBytes int64) region {
 	if offset >= p.committed || len(p.index) == 0 {
 		return r
 	}
+	// first is the index of the batch that contains offset, and end(i) the position after batch i.
 	first := sort.Search(len(p.index), func(i int) bool { return p.index[i].base > offset }) - 1
 	r.from = p.index[first].position
 	end := func(i int) int64 {

@@ -17,6 +17,7 @@ func init() {
 	}})
 }
 
+// Situations that classicRules match.
 const (
 	resubscribing = "a static member restarts with another subscription"
 	pendingLeft   = "a client has left that had a member id but had not joined"
@@ -32,6 +33,10 @@ const groupTimeoutMillis = 300_000 // longer than any sequence
 // classicGroup drives up to three members through rebalances, and sends other requests in
 // each state. The leader is members[0]. It leaves only if at most one member remains, because
 // Kafka picks its successor by hash order.
+//
+// The embedded groupClient has the group id, the topics and the requests that all types of group share.
+// Those requests take an identity: the member id, instance id and generation that the sender claims.
+// groupClient.distort sometimes makes an identity invalid.
 type classicGroup struct {
 	*groupClient
 	protocolType string
@@ -40,12 +45,14 @@ type classicGroup struct {
 	protocol     string
 }
 
+// classicMember is one member of a classicGroup. Its instanceID is nil unless it is a static member.
 type classicMember struct {
 	id         string
 	instanceID *string
 	protocols  []kmsg.JoinGroupRequestProtocol
 }
 
+// runClassicGroup makes 20 random changes to a group's membership, and probes the group before each.
 func runClassicGroup(s *d.Sequence) {
 	g := &classicGroup{groupClient: newGroupClient(s, s.Name("group")), protocolType: d.Pick(s, "consumer", "consumer", "connect")}
 	s.Cleanup(func() {
@@ -69,7 +76,8 @@ func runClassicGroup(s *d.Sequence) {
 	g.resubscribe()
 }
 
-// resubscribe restarts a static consumer with another topic.
+// resubscribe restarts a static consumer, if there is one, with another topic. It must be the last step,
+// because the brokers are known to differ on it.
 func (g *classicGroup) resubscribe() {
 	i := slices.IndexFunc(g.members, func(m *classicMember) bool { return m.instanceID != nil })
 	if i < 0 || g.protocolType != "consumer" {
@@ -82,17 +90,21 @@ func (g *classicGroup) resubscribe() {
 	g.join(m, req)
 }
 
+// subscription returns the JoinGroup metadata of a consumer of the topics, in the given version of the
+// consumer protocol.
 func subscription(version int16, topics ...string) []byte {
 	return (&kmsg.ConsumerMemberMetadata{Version: version, Topics: topics, Generation: -1}).AppendTo(nil)
 }
 
-// newProtocols always prefers "range", so that the vote has no ties.
+// newProtocols returns one or two protocols for a member, sometimes with metadata that is not a
+// subscription. The first is always "range", so that the coordinator's vote on the protocol has no ties.
 func (g *classicGroup) newProtocols() []kmsg.JoinGroupRequestProtocol {
 	s := g.Sequence
 	metadata := d.Mostly(s, subscription(int16(s.IntN(4)), d.Pick(s, g.topics...).Name), nil, []byte("opaque"))
 	return []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: metadata}, {Name: "sticky", Metadata: metadata}}[:1+s.IntN(2)]
 }
 
+// joinRequest returns a valid JoinGroup for m. A static member needs version 5 or later.
 func (g *classicGroup) joinRequest(m *classicMember) *kmsg.JoinGroupRequest {
 	req := d.New[kmsg.JoinGroupRequest](g.Sequence)
 	if m.instanceID != nil {
@@ -113,6 +125,7 @@ func (g *classicGroup) joinInvalid() {
 		case 0:
 			req.Group = ""
 		case 1:
+			// By default the valid range is 6000 to 1,800,000.
 			req.SessionTimeoutMillis = d.Pick[int32](s, 5999, 1_800_001, 0, -1)
 		case 2:
 			req.MemberID, req.InstanceID = "unknown", d.Pick(s, nil, new("static-0"), new("unknown"))
@@ -121,6 +134,8 @@ func (g *classicGroup) joinInvalid() {
 		case 4:
 			req.ProtocolType = ""
 		default:
+			// Make the protocols incompatible with those of the members. An empty group would accept any,
+			// so it gets an empty protocol type.
 			if len(g.members) == 0 {
 				req.ProtocolType = ""
 			} else if s.Chance(50) {
@@ -131,6 +146,7 @@ func (g *classicGroup) joinInvalid() {
 		}
 	}
 	s.Send(req)
+	// Kafka may have created the group for the rejected request, while pawl has not.
 	if len(g.members) == 0 {
 		g.deleteIfUnused(g.group)
 	}
@@ -141,11 +157,13 @@ func (g *classicGroup) joinInvalid() {
 func (g *classicGroup) addMember() {
 	m := &classicMember{protocols: g.newProtocols()}
 	instanceID := fmt.Sprint("static-", g.IntN(3))
+	// The member is sometimes static, unless another member has the instance id.
 	if g.Chance(40) && !slices.ContainsFunc(g.members, func(m *classicMember) bool { return m.instanceID != nil && *m.instanceID == instanceID }) {
 		m.instanceID = &instanceID
 	}
 	req := g.joinRequest(m)
-	if req.Version >= 4 && m.instanceID == nil { // KIP-394
+	if req.Version >= 4 && m.instanceID == nil {
+		// The first JoinGroup only returns a member id, with MEMBER_ID_REQUIRED (KIP-394).
 		m.id = g.Send(req).(*kmsg.JoinGroupResponse).MemberID
 		if g.Chance(10) {
 			g.heartbeat(identity{m.id, nil, g.generation})
@@ -171,13 +189,16 @@ func (g *classicGroup) rejoin() {
 	m := d.Pick(g.Sequence, g.members...)
 	req, before := g.joinRequest(m), g.identity(m)
 	if m.instanceID != nil && g.Chance(60) {
+		// A restarted static member has forgotten its member id.
 		req.MemberID = ""
 	}
+	// A restarted consumer keeps its subscription here. resubscribe covers the other case.
 	if g.Chance(40) && (req.MemberID != "" || g.protocolType != "consumer") {
 		m.protocols = g.newProtocols()
 		req.Protocols = m.protocols
 	}
 	g.join(m, req)
+	// The old identity is stale if the join changed the generation or the member id.
 	g.heartbeat(before)
 }
 
@@ -185,6 +206,8 @@ func (g *classicGroup) rejoin() {
 func (g *classicGroup) join(m *classicMember, req *kmsg.JoinGroupRequest) {
 	call := g.Start(req)
 	g.Situation = rebalancing
+	// If the join has started a rebalance, its response is delayed until the other members have rejoined.
+	// Blocks detects that by polling the group's state.
 	if len(g.members) > 1 && call.Blocks(&kmsg.DescribeGroupsRequest{Groups: []string{g.group}}, isPreparingRebalance) {
 		g.rebalance(map[*classicMember]*d.Call{m: call})
 		return
@@ -197,7 +220,8 @@ func isPreparingRebalance(resp kmsg.Response) bool {
 	return resp.(*kmsg.DescribeGroupsResponse).Groups[0].State == "PreparingRebalance"
 }
 
-// rebalance joins the members that have no JoinGroup in flight, and completes the rebalance.
+// rebalance completes a rebalance that has started. calls has the JoinGroup requests that are already in
+// flight. Every other member first sends requests with its old generation, and then rejoins.
 func (g *classicGroup) rebalance(calls map[*classicMember]*d.Call) {
 	g.Situation = rebalancing
 	for _, m := range g.members {
@@ -237,6 +261,8 @@ func (g *classicGroup) syncRequest(id identity) *kmsg.SyncGroupRequest {
 	return req
 }
 
+// sync sends every member's SyncGroup. The followers' requests are started first, and complete once the
+// leader has sent the assignments. Those sometimes omit a member, repeat one or name an unknown one.
 func (g *classicGroup) sync() {
 	s := g.Sequence
 	if s.Chance(50) {
@@ -266,6 +292,9 @@ func (g *classicGroup) sync() {
 	}
 }
 
+// leaveRequest returns a LeaveGroup for m. It sets both MemberID, for versions 0 to 2, and Members, for
+// later ones. Members may identify a static member by its instance id alone, and sometimes has a second
+// entry that is a duplicate or invalid.
 func (g *classicGroup) leaveRequest(m *classicMember) *kmsg.LeaveGroupRequest {
 	s := g.Sequence
 	req := d.New[kmsg.LeaveGroupRequest](s)
@@ -280,8 +309,10 @@ func (g *classicGroup) leaveRequest(m *classicMember) *kmsg.LeaveGroupRequest {
 	return req
 }
 
+// leave removes a random member and completes the rebalance of the others.
 func (g *classicGroup) leave() {
 	i := g.IntN(len(g.members))
+	// Keep the leader while its successor would be unpredictable.
 	if i == 0 && len(g.members) > 2 {
 		i = 1
 	}
@@ -315,6 +346,7 @@ func (g *classicGroup) probe() {
 // probeAs sends a heartbeat and another group request as id, which it sometimes makes invalid.
 func (g *classicGroup) probeAs(id identity) {
 	g.heartbeat(g.distort(id))
+	// anyRequest sends an offset, describe or list request, none of which changes the membership.
 	g.anyRequest(g.distort(id))
 	if g.Chance(10) {
 		g.deleteGroups()

@@ -28,9 +28,12 @@ func init() {
 		Rules: []d.Rule{
 			{Name: "pawl-version", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: clusterKeyIs("pawl.version")},
 			{Name: "pawl-version", Field: "ApiVersions.FinalizedFeatures", Kafka: d.Absent, When: clusterKeyIs("pawl.version")},
+			// pawl supports one level of each of Kafka's features. Kafka supports a range that starts at 0,
+			// or at 7 for metadata.version.
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "0"},
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures.MinVersion", Kafka: "7", Pawl: "33"},
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Pawl: d.Absent, When: clusterKeyIs("share.version", "streams.version")},
+			// In version 3, Kafka omits the features whose minimum level is 0.
 			{Name: "fixed-features", Field: "ApiVersions.SupportedFeatures", Kafka: d.Absent, When: func(diff d.Difference) bool { return diff.Request.GetVersion() == 3 }},
 			{Name: "fixed-features", Field: "UpdateFeatures.ErrorCode", Kafka: "NONE", Pawl: "INVALID_UPDATE_VERSION", When: clusterChangesFeature},
 			{Name: "voter-listeners", Field: "AddRaftVoter.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "REQUEST_TIMED_OUT",
@@ -46,6 +49,8 @@ func init() {
 // clusterSign reduces an offset, epoch or time to whether it is unknown, zero or positive.
 func clusterSign(value any) any { return max(-1, min(1, reflect.ValueOf(value).Int())) }
 
+// clusterKeyIs matches a difference inside an array element whose key, such as a feature's name, contains
+// one of keys.
 func clusterKeyIs(keys ...string) func(d.Difference) bool {
 	return func(diff d.Difference) bool {
 		for _, key := range keys {
@@ -64,6 +69,7 @@ var clusterFeatures = []kmsg.UpdateFeaturesRequestFeatureUpdate{
 	{Feature: "share.version"}, {Feature: "streams.version"},
 }
 
+// clusterChangesFeature matches an UpdateFeatures request that names a level other than the finalized one.
 func clusterChangesFeature(diff d.Difference) bool {
 	for _, update := range diff.Request.(*kmsg.UpdateFeaturesRequest).FeatureUpdates {
 		for _, current := range clusterFeatures {
@@ -84,11 +90,13 @@ type clusterState struct {
 	listeners []kmsg.AddRaftVoterRequestListener
 }
 
+// clusterRequests looks up the cluster's state and then sends 100 random requests.
 func clusterRequests(s *d.Sequence) {
 	// A Kafka that was formatted with static voters cannot change them before this upgrade.
 	dynamicQuorum := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}
 	s.Await(&kmsg.UpdateFeaturesRequest{Version: 2, TimeoutMillis: 60_000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{dynamicQuorum}},
 		func(resp kmsg.Response) bool { return resp.(*kmsg.UpdateFeaturesResponse).ErrorCode == 0 })
+	// Wait until Kafka's broker has applied the upgrade.
 	s.AwaitMetadata()
 
 	c := clusterState{Sequence: s, id: s.Send(&kmsg.DescribeClusterRequest{}).(*kmsg.DescribeClusterResponse).ClusterID}
@@ -104,10 +112,12 @@ func clusterRequests(s *d.Sequence) {
 	}
 }
 
+// clusterID returns the cluster's id, a null one or a wrong one.
 func (c clusterState) clusterID() *string {
 	return d.Pick(c.Sequence, &c.id, &c.id, nil, new("another"), new(""))
 }
 
+// otherNode returns an id that no node has.
 func (c clusterState) otherNode() int32 {
 	return d.Pick[int32](c.Sequence, 0, 7, -1, -2, math.MaxInt32)
 }
@@ -123,6 +133,7 @@ func (c clusterState) apiVersions() {
 func (c clusterState) describeCluster() {
 	req := d.New[kmsg.DescribeClusterRequest](c.Sequence)
 	req.IncludeClusterAuthorizedOperations, req.IncludeFencedBrokers = c.Chance(50), c.Chance(50)
+	// Type 1 is brokers and 2 is controllers. The others are invalid.
 	req.EndpointType = d.Pick[int8](c.Sequence, 1, 1, 1, 2, 0, 3, -1)
 	c.Send(req)
 }
@@ -143,6 +154,7 @@ func (c clusterState) updateFeatures() {
 	req.ValidateOnly = true
 	for _, i := range s.Perm(len(clusterFeatures))[:s.IntN(3)] {
 		update := clusterFeatures[i]
+		// Type 1 is an upgrade, 2 a safe downgrade and 3 an unsafe one. The others are invalid.
 		update.UpgradeType, update.AllowDowngrade = d.Mostly(s, d.Pick[int8](s, 1, 2, 3), 0, 4, -1), s.Chance(30)
 		switch {
 		case s.Chance(10):
@@ -157,7 +169,8 @@ func (c clusterState) updateFeatures() {
 	s.Send(req)
 }
 
-// addVoter gives listeners only for the existing voter, since Kafka connects to a new one.
+// addVoter sends an AddRaftVoter that cannot succeed. It gives listeners only for the existing voter, since
+// Kafka would connect to a new one.
 func (c clusterState) addVoter() {
 	req := d.New[kmsg.AddRaftVoterRequest](c.Sequence)
 	req.ClusterID, req.TimeoutMillis, req.AckWhenCommitted = c.clusterID(), d.Pick(c.Sequence, 30_000, d.Pick(c.Sequence, extremeTimeouts...)), c.Chance(50)
@@ -168,6 +181,8 @@ func (c clusterState) addVoter() {
 	c.Send(req)
 }
 
+// removeVoter sends a RemoveRaftVoter, which cannot succeed in a quorum of one. The voter's directory id
+// differs between the brokers, so each gets its own request.
 func (c clusterState) removeVoter() {
 	kafka := d.New[kmsg.RemoveRaftVoterRequest](c.Sequence)
 	kafka.ClusterID, kafka.VoterID = c.clusterID(), d.Pick(c.Sequence, nodeID, c.otherNode())

@@ -11,7 +11,10 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// configRules are the known differences of the configuration APIs.
+// configRules returns the known differences of the configuration APIs.
+//
+// The helpers configEntryRules and configAlterRules both start with the rule's name, Kafka's value and
+// pawl's value. An empty value matches any, and d.Absent means that the broker does not list the element.
 func configRules() []d.Rule {
 	const (
 		accepted      = "NONE"
@@ -30,10 +33,12 @@ func configRules() []d.Rule {
 		configEntryRules("one-logger", "", d.Absent, `^(org\.apache\.)?kafka\.[a-z.]*[A-Z]|^state\.change\.logger$`, ""),
 
 		configAlterRules("small-segments", "", "", func(_ kmsg.ConfigResourceType, key, value string) bool {
+			// These sizes are at least pawl's minimum and below Kafka's.
 			n, _ := strconv.Atoi(strings.TrimSpace(value))
 			return strings.HasSuffix(key, "segment.bytes") && n >= 14 && n < 1<<20
 		}),
 		configAlterRules("value-syntax", "", "", func(_ kmsg.ConfigResourceType, key, value string) bool {
+			// These are the generated values that one broker accepts and the other rejects.
 			return strings.HasSuffix(key, ".ratio") && (value == "NaN" || value == "1.0000001") || strings.HasSuffix(key, ".throttled.replicas") && value == "-1:1" ||
 				key == "log.cleanup.policy" && value == "delete,delete"
 		}),
@@ -89,18 +94,20 @@ func configIsReadOnlyInPawl(diff d.Difference) bool {
 // configOfOtherGroupTypes reports whether a group setting is for share or streams groups.
 func configOfOtherGroupTypes(key string) bool { return !strings.HasPrefix(key, "consumer.") }
 
-// configKeyOf is the key of a resource in a difference.
+// configKeyOf returns the string by which d.Difference.Keys identifies a resource.
 func configKeyOf(kind kmsg.ConfigResourceType, name string) string {
 	return strings.TrimSpace(kind.String() + " " + name)
 }
 
-// configEntryRules accept differences in some fields of the described keys that match a
-// pattern. The empty field is the entry itself.
+// configEntryRules returns rules for the config entries, in DescribeConfigs and CreateTopics responses,
+// whose name matches the regular expression pattern. Each of fields is a path within the entry, such as
+// ".Value". The empty path is the entry itself, which one broker may lack.
 func configEntryRules(name, kafka, pawl, pattern string, fields ...string) (rules []d.Rule) {
 	keys := regexp.MustCompile(pattern)
 	for _, entries := range []string{"DescribeConfigs.Resources.Configs", "CreateTopics.Topics.Configs"} {
 		for _, field := range fields {
 			rules = append(rules, d.Rule{Name: name, Field: entries + field, Kafka: kafka, Pawl: pawl, When: func(diff d.Difference) bool {
+				// Keys[0] identifies the resource or topic, and Keys[1] is the config's name.
 				return keys.MatchString(diff.Keys[1])
 			}})
 		}
@@ -108,9 +115,12 @@ func configEntryRules(name, kafka, pawl, pattern string, fields ...string) (rule
 	return rules
 }
 
-// configAlterRules accept a different error code for a resource with a matching change.
+// configAlterRules returns rules that accept a different error code for a resource of an AlterConfigs or
+// IncrementalAlterConfigs request, if matches returns true for one of that resource's changes.
 func configAlterRules(name, kafka, pawl string, matches func(kind kmsg.ConfigResourceType, key, value string) bool) (rules []d.Rule) {
 	for _, api := range []string{"AlterConfigs", "IncrementalAlterConfigs"} {
+		// A request with ValidateOnly changes nothing, so the sequence can continue. Without it the
+		// brokers' states diverge. Each case therefore has its own rule.
 		for _, applied := range []bool{true, false} {
 			rules = append(rules, d.Rule{Name: name, Field: api + ".Resources.ErrorCode", Kafka: kafka, Pawl: pawl, Diverges: applied, When: func(diff d.Difference) bool {
 				resources, validateOnly := configResourcesOf(diff.Request)
@@ -125,6 +135,8 @@ func configAlterRules(name, kafka, pawl string, matches func(kind kmsg.ConfigRes
 	return rules
 }
 
+// configResourcesOf returns the resources of an AlterConfigs or IncrementalAlterConfigs request, in the
+// form of the latter.
 func configResourcesOf(req kmsg.Request) (resources []configResource, validateOnly bool) {
 	if incremental, ok := req.(*kmsg.IncrementalAlterConfigsRequest); ok {
 		return incremental.Resources, incremental.ValidateOnly

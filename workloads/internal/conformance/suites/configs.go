@@ -16,6 +16,7 @@ import (
 func init() {
 	register(d.Suite{Name: "configs", Weight: 11, Run: configTopicsAndGroups, Rules: configRules(), Fields: map[string]d.Field{
 		"DescribeConfigs.Resources.Configs.ConfigSynonyms": {Ordered: true},
+		// Compare only whether there is documentation, not its text.
 		"DescribeConfigs.Resources.Configs.Documentation": {Convert: func(text any) any {
 			return text.(*string) != nil && *text.(*string) != ""
 		}},
@@ -49,7 +50,8 @@ var configValues = map[kmsg.ConfigType][]string{
 	kmsg.ConfigTypeList:   {"delete", "compact", "compact , delete", "delete,delete", "delete,", "*", "0:1", "0:1,1:1", "0:1,*", "-1:1", "0"},
 }
 
-// configKeys returns the keys that Kafka has for a resource.
+// configKeys describes a resource and returns Kafka's config entries: those named in only, or all of them
+// if only is empty.
 func configKeys(s *d.Sequence, kind kmsg.ConfigResourceType, name string, only ...string) []configKey {
 	req := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: only}}}
 	return s.Send(req).(*kmsg.DescribeConfigsResponse).Resources[0].Configs
@@ -109,12 +111,15 @@ func configDescribe(s *d.Sequence, resources ...configResource) {
 	s.Send(req)
 }
 
+// configTopicsAndGroups alters a topic, a group and a client metrics subscription, and describes them after
+// each change.
 func configTopicsAndGroups(s *d.Sequence) {
 	topic, group := s.CreateTopic("t", 1).Name, s.Name("g")
 	topicKeys, groupKeys := configKeys(s, configTopic, topic), configKeys(s, configGroup, group)
 	consumerKeys := slices.DeleteFunc(slices.Clone(groupKeys), func(k configKey) bool { return configOfOtherGroupTypes(k.Name) })
 	metricsKeys := configKeys(s, configMetrics, s.Name("m"), "interval.ms")
 	s.Cleanup(func() {
+		// An AlterConfigs without entries deletes all of a resource's settings.
 		s.SendUncompared(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{
 			{ResourceType: configGroup, ResourceName: group}, {ResourceType: configMetrics, ResourceName: s.Name("m")},
 		}})
@@ -134,6 +139,7 @@ func configTopicsAndGroups(s *d.Sequence) {
 		case n < 98:
 			return configResource{ResourceType: configMetrics, ResourceName: d.Mostly(s, s.Name("m"), ""), Configs: configChanges(s, metricsKeys)}
 		}
+		// None of these resource types has a configuration.
 		return configResource{ResourceType: d.Pick[kmsg.ConfigResourceType](s, 0, 1, 64), ResourceName: s.Name("t")}
 	}
 	for range 60 {
@@ -142,6 +148,8 @@ func configTopicsAndGroups(s *d.Sequence) {
 		configDescribe(s, resources...)
 		if s.Chance(15) {
 			req := d.New[kmsg.ListConfigResourcesRequest](s)
+			// The valid types are topic (2), broker (4), broker logger (8), client metrics (16) and group
+			// (32).
 			req.ResourceTypes = d.Repeat(s, 0, 3, func() int8 { return d.Mostly(s, d.Pick[int8](s, 2, 4, 8, 16, 32), 0, 1, -1) })
 			s.Send(req)
 		}
@@ -167,9 +175,14 @@ func configBrokers(s *d.Sequence) {
 		}})
 	})
 	for range 20 {
+		// Validate boundary values. The empty name stands for the cluster-wide defaults, which are only
+		// altered incrementally: AlterConfigs would replace them all, and Kafka keeps min.insync.replicas
+		// there.
 		name := d.Mostly(s, d.Pick(s, self, ""), "2", "-1", "x")
 		configAlter(s, name == "" || s.Chance(70), true, configResource{ResourceType: configBroker, ResourceName: name, Configs: configChanges(s, keys)})
 
+		// Set (0) or delete (1) a harmless setting, and describe it together with the topic setting that
+		// inherits it. The value is too large to have an effect.
 		names := d.Pick(s, harmless...)
 		change := configChange{Name: names[0], Op: d.Pick[kmsg.IncrementalAlterConfigOp](s, 0, 0, 1), Value: new(strconv.Itoa(1e9 + s.IntN(10)))}
 		changed := configResource{ResourceType: configBroker, ResourceName: d.Pick(s, self, ""), Configs: []configChange{change}}
@@ -177,6 +190,7 @@ func configBrokers(s *d.Sequence) {
 		changed.ResourceName = name
 		configDescribe(s, changed, configResource{ResourceType: configTopic, ResourceName: topic, Configs: []configChange{{Name: names[1]}}})
 
+		// Validate a change of a log level.
 		level := configChange{Name: d.Mostly(s, "root", "unknown"), Op: d.Mostly[kmsg.IncrementalAlterConfigOp](s, 0, 1, 2, 3, 4),
 			Value: d.Mostly(s, new(d.Pick(s, "TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL")), new("info"), new("OFF"), nil)}
 		logger := configResource{ResourceType: configLogger, ResourceName: d.Mostly(s, self, "", "2"), Configs: []configChange{level}}

@@ -18,6 +18,7 @@ func init() {
 	register(d.Suite{Name: "consumer-groups", Weight: 10, Run: runConsumerGroup, Rules: consumerRules})
 }
 
+// Situations that consumerRules match.
 const (
 	firstJoin    = "the first member of a new group joins"
 	missingGroup = "the group does not exist"
@@ -39,13 +40,19 @@ func hasPreviousEpoch(x d.Difference) bool {
 
 // consumerGroup drives the members of a KIP-848 group. Several members use the range
 // assignor, because the uniform assignor may pick any balanced assignment.
+//
+// The embedded groupClient has the group id, the topics and the requests that all types of group share.
 type consumerGroup struct {
 	*groupClient
 	members  []*consumerMember
 	assignor *string
-	exists   bool
+	// exists is set while the coordinator has the group.
+	exists bool
 }
 
+// consumerMember is one member of a consumerGroup. Its identity is the member id, instance id and member
+// epoch that it sends, and topics is its subscription. An epoch of 0 or less means that its next heartbeat
+// joins.
 type consumerMember struct {
 	identity
 	topics []string
@@ -55,6 +62,7 @@ type consumerMember struct {
 	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
 
+// runConsumerGroup sends 150 random requests for a group of one to three members.
 func runConsumerGroup(s *d.Sequence) {
 	g := &consumerGroup{groupClient: newGroupClient(s, s.Name("group")), assignor: d.Pick(s, nil, new("uniform"))}
 	size := 1 + s.IntN(3)
@@ -68,6 +76,7 @@ func runConsumerGroup(s *d.Sequence) {
 		}
 		g.members = append(g.members, m)
 	}
+	// In version 0, the coordinator chooses an id for a member that joins without one.
 	if size == 1 && s.Chance(50) {
 		g.members[0].memberID = ""
 	}
@@ -77,6 +86,7 @@ func runConsumerGroup(s *d.Sequence) {
 		}
 	})
 	if s.Chance(50) {
+		// Send a heartbeat before the group exists.
 		g.send(g.members[0], &kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: "unknown", MemberEpoch: 1, RebalanceTimeoutMillis: -1})
 	}
 	for range 150 {
@@ -92,17 +102,22 @@ func runConsumerGroup(s *d.Sequence) {
 			g.addPartition()
 		case n < 58:
 			g.deleteGroups()
+			// The deletion may have failed or named another group, so ask Kafka.
 			g.exists = g.isConsumerGroup(g.group)
 		case n < 61:
+			// This is a Heartbeat of the classic protocol. distort sometimes makes the identity invalid.
 			g.heartbeat(g.distort(m.identity))
 		case n < 70:
 			g.describeConsumer()
 		default:
+			// This is an offset, describe or list request.
 			g.anyRequest(g.distort(m.identity))
 		}
 	}
 }
 
+// newSubscription returns one or both of the topics. Occasionally the list is empty, repeats a topic or
+// names a missing one.
 func (g *consumerGroup) newSubscription() []string {
 	a, b := g.topics[0].Name, g.topics[1].Name
 	return d.Mostly(g.Sequence, d.Pick(g.Sequence, []string{a}, []string{b}, []string{a, b}), []string{}, []string{b, a, b}, []string{a, g.Name("missing")})
@@ -120,7 +135,8 @@ func (g *consumerGroup) addPartition() {
 	g.Send(&kmsg.CreatePartitionsRequest{TimeoutMillis: adminTimeoutMillis, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic.Name, Count: topic.Partitions}}})
 }
 
-// heartbeatRequest returns a valid heartbeat, which joins if the member has no epoch.
+// heartbeatRequest returns a valid heartbeat, which joins if the member has no epoch. It sometimes changes
+// m's subscription.
 func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
 	req.Group, req.MemberID, req.MemberEpoch = g.group, m.memberID, max(m.epoch, 0)
@@ -133,11 +149,13 @@ func (g *consumerGroup) heartbeatRequest(m *consumerMember) *kmsg.ConsumerGroupH
 		// and then assigns nothing to anyone.
 		m.topics = []string{g.topics[0].Name}
 	}
+	// A join must have all fields and own no partitions. Other heartbeats may omit unchanged fields.
 	if m.epoch <= 0 || g.Chance(20) {
 		req.InstanceID, req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = m.instanceID, groupTimeoutMillis, m.topics, g.assignor
 		req.RackID = d.Mostly(g.Sequence, nil, new("rack"))
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	}
+	// Acknowledge the last assignment: always in a heartbeat with all fields, and usually in others.
 	if m.epoch > 0 && (req.Topics != nil || g.Chance(70)) {
 		req.Topics = append([]kmsg.ConsumerGroupHeartbeatRequestTopic{}, m.assigned...)
 	}
@@ -168,17 +186,21 @@ func (g *consumerGroup) sendUnusual(m *consumerMember) {
 	case 8:
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = d.Pick[int32](s, -1, groupTimeoutMillis), nil
 	}
+	// The changed epoch may have turned the heartbeat into a join, which should name the group's assignor.
 	if req.MemberEpoch == 0 && m.instanceID == nil {
 		req.ServerAssignor = cmp.Or(req.ServerAssignor, g.assignor)
 	}
 	g.send(m, req)
 }
 
+// leave sends a heartbeat that leaves the group, for good or temporarily, sometimes with a wrong instance
+// id.
 func (g *consumerGroup) leave(m *consumerMember) {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
 	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = g.group, m.memberID, d.Pick[int32](g.Sequence, -1, -2), d.Mostly(g.Sequence, m.instanceID, nil, new("unknown"))
 	g.send(m, req)
-	if m.instanceID != nil && !m.present && m.memberID != "" && g.Chance(70) { // a restart
+	if m.instanceID != nil && !m.present && m.memberID != "" && g.Chance(70) {
+		// The static member restarts, and will join with a new member id.
 		m.memberID += "r"
 	}
 }
@@ -201,12 +223,14 @@ func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeat
 	joins := req.MemberEpoch == 0
 	switch {
 	case !g.exists && joins && g.Chance(85):
+		// Usually avoid the difference in the first epoch, which would end the sequence.
 		g.create()
 	case !g.exists && joins:
 		g.Situation = firstJoin
 	case !g.exists:
 		g.Situation = missingGroup
 	case joins && m.present && req.InstanceID != nil && g.Chance(60):
+		// Kafka rejects the join of a static member that is still in the group, so leave first.
 		g.Send(&kmsg.ConsumerGroupHeartbeatRequest{Group: g.group, MemberID: m.memberID, InstanceID: m.instanceID, MemberEpoch: -2, RebalanceTimeoutMillis: -1})
 		m.present = false
 	case joins && m.present && req.InstanceID != nil:
@@ -215,6 +239,7 @@ func (g *consumerGroup) send(m *consumerMember, req *kmsg.ConsumerGroupHeartbeat
 	defer func() { g.Situation = "" }()
 	switch resp := g.Send(req).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode {
 	case kerr.FencedMemberEpoch.Code, kerr.UnknownMemberID.Code, kerr.GroupIDNotFound.Code:
+		// The member must join again, unless the error was for a deliberately wrong member id.
 		if req.MemberID == m.memberID {
 			m.epoch = 0
 		}

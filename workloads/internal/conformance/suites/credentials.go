@@ -9,6 +9,8 @@ import (
 
 func init() {
 	register(d.Suite{Name: "scram-credentials", Weight: 2, Run: administerCredentials, Rules: []d.Rule{
+		// pawl rejects a user's credential if its salt is empty or above 255 bytes, or its salted password
+		// is empty.
 		{Name: "scram-limits", Field: "AlterUserSCRAMCredentials.Results.ErrorCode", Pawl: "UNACCEPTABLE_CREDENTIAL", Diverges: true, When: func(diff d.Difference) bool {
 			return slices.ContainsFunc(diff.Request.(*kmsg.AlterUserSCRAMCredentialsRequest).Upsertions, func(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) bool {
 				return u.Name == diff.Keys[0] && (len(u.Salt) == 0 || len(u.Salt) > 255 || len(u.SaltedPassword) == 0)
@@ -50,6 +52,8 @@ func administerCredentials(s *d.Sequence) {
 		})
 		req.Upsertions = d.Repeat(s, 0, 2, func() kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
 			m := mechanism()
+			// Kafka allows 4096 to 16384 iterations. A salted password has 32 bytes with SHA-256, and 64
+			// with SHA-512.
 			return kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
 				Name: user(), Mechanism: m, Iterations: d.Mostly(s, d.Pick[int32](s, 4096, 16384), 4095, 16385, 0, -1),
 				Salt: make([]byte, d.Mostly(s, 16, 0, 1, 255, 256)), SaltedPassword: make([]byte, d.Mostly(s, 32*max(int(m), 1), 0, 20)),
@@ -71,8 +75,11 @@ func authenticate(s *d.Sequence) {
 			}
 		}
 		req := d.New[kmsg.SASLAuthenticateRequest](s)
+		// A PLAIN token is the optional authorization id, the user and the password, separated by NUL (RFC
+		// 4616). The last of the invalid tokens below is an incomplete SCRAM message.
 		valid := "\x00" + plainUser + "\x00" + plainPassword
 		req.SASLAuthBytes = []byte(d.Pick(s, valid, valid, plainUser+valid, d.Pick(s, "other"+valid, valid+"x", valid+"\x00", "", "\x00\x00", "\x00unknown\x00x", "n,,n=unknown")))
+		// After a successful login, sometimes repeat it or start a new handshake.
 		if s.Send(req).(*kmsg.SASLAuthenticateResponse).ErrorCode == 0 && s.Chance(30) {
 			s.Send(d.Pick[kmsg.Request](s, req, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: d.Pick(s, "PLAIN", "SCRAM-SHA-256")}))
 		}

@@ -15,6 +15,7 @@ func init() {
 	rules := []d.Rule{{Name: "token-owner", Field: "CreateDelegationToken.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", When: func(diff d.Difference) bool {
 		return diff.Request.(*kmsg.CreateDelegationTokenRequest).OwnerPrincipalType == nil
 	}}}
+	// The five share state APIs have consecutive keys.
 	for key := kmsg.InitializeShareGroupState; key <= kmsg.ReadShareGroupStateSummary; key++ {
 		rules = append(rules, d.Rule{Name: "share-state", Field: key.Name() + ".Topics", Kafka: d.Absent},
 			d.Rule{Name: "share-state", Field: key.Name() + ".Topics.Partitions", Kafka: d.Absent})
@@ -31,6 +32,7 @@ var disabledAPIs = []kmsg.Key{
 	kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe, kmsg.StreamsGroupTopologyDescriptionUpdate,
 }
 
+// disabledRequests sends 100 requests of random disabledAPIs.
 func disabledRequests(s *d.Sequence) {
 	for range 100 {
 		key := d.Pick(s, disabledAPIs...)

@@ -10,6 +10,8 @@ import (
 )
 
 // These suites cover Fetch, with and without sessions, and the APIs that look up or delete offsets.
+// record_batches.go has the helpers that build and decode batches. Its mostlyTopic and mostlyPartition
+// usually return an existing topic or partition, and sometimes one that does not exist.
 
 func init() {
 	register(d.Suite{Name: "fetch", Weight: 4, Run: fetchWithoutSession, Rules: fetchRules, Fields: map[string]d.Field{
@@ -26,7 +28,7 @@ func init() {
 type testLogs struct {
 	s      *d.Sequence
 	topics []d.Topic
-	ends   map[logKey]int64
+	ends   map[logKey]int64 // log end offsets
 }
 
 type logKey struct {
@@ -34,12 +36,15 @@ type logKey struct {
 	partition int32
 }
 
+// newTestLogs creates the topics "a" and "b" with two partitions each. configs apply only to "b".
 func newTestLogs(s *d.Sequence, configs ...string) *testLogs {
 	return &testLogs{s, []d.Topic{createLog(s, "a", 2), createLog(s, "b", 2, configs...)}, map[logKey]int64{}}
 }
 
+// produce appends a batch to a random partition and records the new end offset.
 func (l *testLogs) produce() {
 	t := batchTarget{d.Pick(l.s, l.topics...), l.s.Int32N(2), newTestBatch(l.s)}
+	// The codec is none, gzip, snappy or lz4.
 	t.batch.header.Attributes = int16(l.s.IntN(4))
 	l.ends[logKey{t.topic.Name, t.partition}] = sendBatches(l.s, newProduce(l.s), t)[0].BaseOffset + int64(t.batch.header.NumRecords)
 }
@@ -63,10 +68,12 @@ func (l *testLogs) eachTarget(add func(t d.Topic, partitions []int32)) {
 	}
 }
 
+// leaderEpoch usually returns -1 (no epoch) or 0 (the current epoch), and otherwise a wrong epoch.
 func (l *testLogs) leaderEpoch() int32 {
 	return d.Mostly(l.s, d.Pick[int32](l.s, -1, 0), 1, -2, math.MaxInt32)
 }
 
+// deleteRecords sends a DeleteRecords for topic "b" or for invalid targets.
 func (l *testLogs) deleteRecords() {
 	req := d.New[kmsg.DeleteRecordsRequest](l.s)
 	req.TimeoutMillis = 60_000
@@ -88,7 +95,7 @@ func (l *testLogs) deleteRecords() {
 	l.s.Send(req)
 }
 
-// newFetch returns a request that does not wait.
+// newFetch returns a request for random partitions and offsets that waits for at most 1 ms.
 func (l *testLogs) newFetch(version int16) *kmsg.FetchRequest {
 	s, req := l.s, kmsg.NewPtrFetchRequest()
 	req.Version, req.IsolationLevel, req.Rack = version, int8(s.IntN(2)), d.Mostly(s, "", "rack")
@@ -108,6 +115,8 @@ func (l *testLogs) newFetch(version int16) *kmsg.FetchRequest {
 	return req
 }
 
+// fetchWithoutSession mixes appends and deletions with fetches that open no session, and ends with a
+// delayed fetch.
 func fetchWithoutSession(s *d.Sequence) {
 	l := newTestLogs(s)
 	for range 120 {
@@ -120,6 +129,8 @@ func fetchWithoutSession(s *d.Sequence) {
 			req := l.newFetch(s.Version(kmsg.Fetch, 4))
 			req.MaxBytes = d.Mostly(s, req.MaxBytes, 0, 1, -1)
 			req.IsolationLevel = d.Mostly(s, req.IsolationLevel, 0, 1, 0, 1, 2, -1)
+			// Session id 0 with epoch -1 uses no session. The other values refer to a session that does not
+			// exist.
 			req.SessionID, req.SessionEpoch = d.Mostly[int32](s, 0, -5), d.Mostly[int32](s, -1, -1, 3, -2)
 			for _, t := range req.Topics {
 				for i := range t.Partitions {
@@ -144,6 +155,7 @@ func fetchWithoutSession(s *d.Sequence) {
 // fetchInSession opens, changes, misuses and closes incremental fetch sessions (KIP-227).
 func fetchInSession(s *d.Sequence) {
 	l, version := newTestLogs(s), s.Version(kmsg.Fetch, 7)
+	// These are the session id and epoch of the next request. Epoch 0 opens a session, and -1 closes it.
 	var id, epoch int32
 	s.Cleanup(func() {
 		s.SendUncompared(&kmsg.FetchRequest{Version: version, ReplicaID: -1, SessionID: id, SessionEpoch: -1, ReplicaState: kmsg.NewFetchRequestReplicaState()})
@@ -167,6 +179,8 @@ func fetchInSession(s *d.Sequence) {
 					req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: t.Name, TopicID: t.ID, Partitions: partitions})
 				})
 			}
+			// Follow the session as a client would: open a new one after an error or if none is left, and
+			// otherwise advance the epoch.
 			switch resp := s.Send(req).(*kmsg.FetchResponse); {
 			case resp.ErrorCode != 0:
 				epoch = 0
@@ -199,6 +213,7 @@ func queryOffsets(s *d.Sequence) {
 func (l *testLogs) listOffsets() {
 	s, req := l.s, d.New[kmsg.ListOffsetsRequest](l.s)
 	req.IsolationLevel, req.TimeoutMillis = d.Mostly(s, int8(s.IntN(2)), 0, 1, 2), d.Mostly[int32](s, 30_000, 0, -1)
+	// Replica id -1 is a consumer, and -2 a debugging client.
 	req.ReplicaID = d.Mostly[int32](s, -1, -2)
 	l.eachTarget(func(t d.Topic, partitions []int32) {
 		topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name}
@@ -208,6 +223,8 @@ func (l *testLogs) listOffsets() {
 		for _, i := range partitions {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
 			p.Partition, p.CurrentLeaderEpoch = i, l.leaderEpoch()
+			// Records are dated shortly after pastMillis. The timestamps -1 to -6 are special lookups, such
+			// as latest, earliest and max timestamp.
 			p.Timestamp = d.Mostly(s, d.Pick(s, pastMillis+s.Int64N(30), -1-s.Int64N(6)), 0, -7, math.MaxInt64, math.MinInt64)
 			topic.Partitions = append(topic.Partitions, p)
 		}

@@ -24,6 +24,7 @@ const (
 )
 
 var groupRules = []d.Rule{
+	// pawl adds tagged fields of its own: 20848 has a group's recent rebalances, and 10003 an expiry time.
 	{Name: "private-tags", Field: "DescribeGroups.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 	{Name: "private-tags", Field: "ConsumerGroupDescribe.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[20848]"},
 	{Name: "private-tags", Field: "OffsetFetch.Groups.UnknownTags", Kafka: "tags[]", Pawl: "tags[10003]"},
@@ -33,6 +34,7 @@ var groupRules = []d.Rule{
 	{Name: "kafka-internal-error", Field: "OffsetFetch.Groups.ErrorCode", Kafka: "UNKNOWN_SERVER_ERROR", Pawl: "UNKNOWN_MEMBER_ID"},
 }
 
+// inSituation matches the requests that were sent while Sequence.Situation had the given value.
 func inSituation(situation string) func(d.Difference) bool {
 	return func(diff d.Difference) bool { return diff.Situation == situation }
 }
@@ -77,13 +79,16 @@ type identity struct {
 	epoch      int32 // the generation in a classic group
 }
 
+// nonMember is the identity of a client that commits offsets without joining the group.
 var nonMember = identity{epoch: -1}
 
+// newGroupClient creates two topics, and arranges for the groups to be deleted when the sequence ends.
 func newGroupClient(s *d.Sequence, group string) *groupClient {
 	s.Cleanup(func() { s.SendUncompared(&kmsg.DeleteGroupsRequest{Groups: []string{group, s.Name("other")}}) })
 	return &groupClient{Sequence: s, group: group, topics: []d.Topic{s.CreateTopic("a", 3), s.CreateTopic("b", 2)}}
 }
 
+// commitWithoutMembers sends offset and administrative requests for a group that nobody joins.
 func commitWithoutMembers(s *d.Sequence, group string) {
 	g := newGroupClient(s, group)
 	for range 150 {
@@ -91,6 +96,7 @@ func commitWithoutMembers(s *d.Sequence, group string) {
 		case s.Chance(5):
 			g.deleteGroups()
 		case s.Chance(1):
+			// Recreate a topic. That deletes its committed offsets, which may be a group's last ones.
 			s.Send(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: adminTimeoutMillis, TopicNames: []string{g.topics[1].Name}})
 			g.topics[1] = s.CreateTopic("b", 2)
 			g.deleteIfUnused(group, s.Name("other"))
@@ -110,6 +116,8 @@ func (g *groupClient) deleteIfUnused(groups ...string) {
 		}
 		describe := &kmsg.DescribeGroupsRequest{Groups: []string{group}}
 		kafka, _ := g.SendUncompared(describe)
+		// A classic group gets its protocol type from its first member. Compare the descriptions once, to
+		// trigger the rule unused-group, before the group is deleted.
 		if described := kafka.(*kmsg.DescribeGroupsResponse).Groups[0]; described.ProtocolType == "" && !g.isConsumerGroup(group) {
 			before := g.Situation
 			g.Situation = unusedGroup
@@ -120,6 +128,7 @@ func (g *groupClient) deleteIfUnused(groups ...string) {
 	}
 }
 
+// isConsumerGroup reports whether Kafka has the group as a KIP-848 group.
 func (g *groupClient) isConsumerGroup(group string) bool {
 	kafka, _ := g.SendUncompared(&kmsg.ConsumerGroupDescribeRequest{Groups: []string{group}})
 	return kafka.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode == 0
@@ -152,14 +161,18 @@ func (g *groupClient) anyRequest(id identity) {
 	}
 }
 
+// groupID returns the group's id or, sometimes, that of a second group, which has no members.
 func (g *groupClient) groupID() string { return d.Mostly(g.Sequence, g.group, g.Name("other")) }
 
+// topic returns one of the topics or, sometimes, one that does not exist.
 func (g *groupClient) topic() d.Topic {
 	return d.Mostly(g.Sequence, d.Pick(g.Sequence, g.topics...), d.Topic{Name: g.Name("missing"), ID: [16]byte{0xab}}, d.Topic{})
 }
 
 func (g *groupClient) partition() int32 { return d.Mostly(g.Sequence, g.Int32N(2), 2, 99, -1) }
 
+// commit sends an OffsetCommit as id. The long metadata strings test the default limit of 4096
+// (offset.metadata.max.bytes).
 func (g *groupClient) commit(id identity) {
 	s := g.Sequence
 	req := d.New[kmsg.OffsetCommitRequest](s)
@@ -176,11 +189,14 @@ func (g *groupClient) commit(id identity) {
 			}
 		})}
 	})
+	// Kafka may create the group even though it rejects all of the offsets.
 	if strings.Contains(d.Format(s.Send(req)), "OFFSET_METADATA_TOO_LARGE") {
 		g.deleteIfUnused(req.Group)
 	}
 }
 
+// fetchOffsets sends an OffsetFetch as id. It sets both Group and Topics, for versions up to 7, and Groups,
+// for later ones. A null topic list asks for all offsets, and requires version 2.
 func (g *groupClient) fetchOffsets(id identity) {
 	s := g.Sequence
 	req := d.New[kmsg.OffsetFetchRequest](s)
@@ -215,6 +231,7 @@ func (g *groupClient) deleteOffsets() {
 			return kmsg.OffsetDeleteRequestTopicPartition{Partition: g.partition()}
 		})}
 	})
+	// The request may have deleted the group's last offsets.
 	if s.Send(req).(*kmsg.OffsetDeleteResponse).ErrorCode == 0 {
 		g.deleteIfUnused(req.Group)
 	}

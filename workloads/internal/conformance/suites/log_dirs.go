@@ -13,6 +13,7 @@ import (
 const logDirTopics = "log-dir-"
 
 func init() {
+	// Of the disk sizes, compare only whether they are unknown, zero or positive.
 	sign := d.Field{Convert: clusterSign}
 	register(d.Suite{
 		Name: "log-dirs", Weight: 1, Run: logDirRequests,
@@ -34,8 +35,10 @@ func init() {
 // different paths, so each gets its own form of a request.
 func logDirRequests(s *d.Sequence) {
 	a, b := s.CreateTopic(logDirTopics+"a", 2), s.CreateTopic(logDirTopics+"b", 1)
+	// Wait until both brokers have created the log of the second topic.
 	s.Await(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: b.Name, Partitions: []int32{0}}}},
 		func(resp kmsg.Response) bool { return len(resp.(*kmsg.DescribeLogDirsResponse).Dirs[0].Topics) == 1 })
+	// This is the path of Kafka's only log directory. The comparison pairs it with pawl's.
 	dir := s.Send(&kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}}).(*kmsg.DescribeLogDirsResponse).Dirs[0].Dir
 	topic := func() string { return d.Mostly(s, d.Pick(s, a.Name, b.Name), "", s.Name(logDirTopics+"missing")) }
 	partitions := func() []int32 { return d.Repeat(s, 0, 3, func() int32 { return d.Mostly(s, s.Int32N(2), -1, 2) }) }

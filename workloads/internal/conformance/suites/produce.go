@@ -10,6 +10,10 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
+// These suites cover Produce, with and without idempotence. record_batches.go has the helpers that build
+// and send batches. Its mostlyTopic and mostlyPartition usually return an existing topic or partition,
+// and sometimes one that does not exist. The low three bits of a batch's attributes are its codec.
+
 func init() {
 	register(d.Suite{Name: "produce", Weight: 6, Run: produceBatches, Rules: produceRules, Fields: map[string]d.Field{
 		"Produce.Topics.Partitions.LogAppendTime": {Convert: brokerTime},
@@ -28,6 +32,7 @@ func produceBatches(s *d.Sequence) {
 	}
 	var topics []d.Topic
 	for _, name := range []string{"a", "b"} {
+		// Each topic has two partitions and a random subset of the settings.
 		topics = append(topics, createLog(s, name, 2, slices.DeleteFunc(slices.Clone(settings), func(string) bool { return s.Chance(65) })...))
 	}
 	for range 100 {
@@ -35,6 +40,7 @@ func produceBatches(s *d.Sequence) {
 		req.Acks = d.Mostly(s, req.Acks, 1, -1, 2, -2)
 		req.TransactionID = d.Mostly(s, nil, new(s.Name("txn")), new(""))
 		if s.Chance(1) {
+			// Neither broker supports versions 0 to 2.
 			req.Version = int16(s.IntN(3))
 		}
 		var targets []batchTarget
@@ -54,7 +60,8 @@ func produceBatches(s *d.Sequence) {
 				targets = append(targets, t)
 			}
 		}
-		// Kafka fails a whole request for a format or a codec that it does not know.
+		// Kafka fails a whole request for a format or a codec that it does not know, so such a batch is
+		// sent alone, in an otherwise valid request.
 		if i := slices.IndexFunc(targets, func(t batchTarget) bool { return t.batch.header.Magic != 2 || t.batch.header.Attributes&7 == 7 }); i >= 0 {
 			req, targets = newProduce(s), []batchTarget{{topics[0], 0, targets[i].batch}}
 		}
@@ -63,7 +70,8 @@ func produceBatches(s *d.Sequence) {
 	for _, t := range topics {
 		fetchAll(s, t, 0)
 	}
-	// With acks=0 the only visible outcome is that an error closes the connection.
+	// With acks=0 the only visible outcome is that an error closes the connection. Partition 2 does not
+	// exist.
 	req := newProduce(s)
 	req.Acks = 0
 	sendBatches(s, req, batchTarget{topics[0], d.Pick[int32](s, 0, 2), newTestBatch(s)})
@@ -74,18 +82,23 @@ func anyRecord(s *d.Sequence, b *testBatch) *kmsg.Record { return &b.records[s.I
 // batchChanges each make a batch unusual or invalid. None sends null records, because Kafka never
 // responds to that.
 var batchChanges = []func(*d.Sequence, *testBatch){
+	// Null or empty keys. A compacted topic rejects null keys.
 	func(s *d.Sequence, b *testBatch) {
 		anyRecord(s, b).Key, anyRecord(s, b).Key = nil, d.Pick(s, nil, []byte{})
 	},
+	// A value above the size limits that produceBatches sets.
 	func(s *d.Sequence, b *testBatch) { anyRecord(s, b).Value = bytes.Repeat([]byte("v"), 1000) },
+	// Timestamps that are far from the broker's time, or invalid.
 	func(s *d.Sequence, b *testBatch) {
 		for range 1 + s.IntN(2) {
 			anyRecord(s, b).TimestampDelta64 = d.Pick[int64](s, futureMillis, math.MaxInt64, 0, -1) - b.header.FirstTimestamp
 		}
 	},
+	// Two faults at once: a null key and a future timestamp.
 	func(s *d.Sequence, b *testBatch) {
 		anyRecord(s, b).Key, anyRecord(s, b).TimestampDelta64 = nil, futureMillis
 	},
+	// Header fields that are unusual or contradict the records.
 	func(s *d.Sequence, b *testBatch) { b.header.MaxTimestamp = d.Pick[int64](s, -1, 0, futureMillis) },
 	func(s *d.Sequence, b *testBatch) { b.header.PartitionLeaderEpoch = d.Pick[int32](s, 0, 7) },
 	func(s *d.Sequence, b *testBatch) { b.header.FirstOffset = d.Pick[int64](s, 1, -1) },
@@ -98,9 +111,13 @@ var batchChanges = []func(*d.Sequence, *testBatch){
 		b.records = append(b.records, kmsg.Record{OffsetDelta: b.header.NumRecords})
 	},
 	func(s *d.Sequence, b *testBatch) { b.header.NumRecords++; b.header.LastOffsetDelta++ },
+	// An epoch and a sequence without a producer id.
 	func(s *d.Sequence, b *testBatch) { b.header.ProducerEpoch, b.header.FirstSequence = 0, 0 },
+	// The control flag, an unknown codec, or a format other than 2.
 	func(s *d.Sequence, b *testBatch) { b.header.Attributes |= d.Pick[int16](s, 1<<5, 7) },
 	func(s *d.Sequence, b *testBatch) { b.header.Magic = d.Pick[int8](s, 0, 1, 3, -1) },
+	// Damaged bytes: a truncated last record, a truncated compressed payload, a CRC mismatch, a second copy
+	// of the batch, and a batch that ends inside or just after its 61-byte header.
 	func(s *d.Sequence, b *testBatch) { b.damageRecords = func(p []byte) []byte { return p[:len(p)-1] } },
 	func(s *d.Sequence, b *testBatch) { b.damagePayload = func(p []byte) []byte { return p[:len(p)/2] } },
 	func(s *d.Sequence, b *testBatch) { b.damageBatch = func(p []byte) []byte { p[len(p)-1]++; return p } },
@@ -109,7 +126,8 @@ var batchChanges = []func(*d.Sequence, *testBatch){
 		keep := d.Pick(s, 0, 5, 20, 62)
 		b.damageBatch = func(p []byte) []byte { return p[:keep] }
 	},
-	// Irregular batches that Kafka accepts. They are rare, because the difference ends the sequence.
+	// Irregular batches that Kafka accepts and pawl rejects. They are rare, because the difference ends the
+	// sequence.
 	func(s *d.Sequence, b *testBatch) {
 		switch s.IntN(40) {
 		case 0:
@@ -119,7 +137,7 @@ var batchChanges = []func(*d.Sequence, *testBatch){
 		case 3:
 			b.header.Attributes |= 1 << 4 // transactional, without a producer
 		case 2:
-			b.header.Attributes |= d.Pick[int16](s, 1<<3, 1<<6)
+			b.header.Attributes |= d.Pick[int16](s, 1<<3, 1<<6) // log append time, or delete horizon
 		}
 	},
 }
@@ -130,8 +148,8 @@ func produceIdempotently(s *d.Sequence) {
 	type producer struct {
 		id    int64
 		epoch int16
-		next  [2]int32
-		sent  []batchTarget
+		next  [2]int32      // by partition, the next sequence number
+		sent  []batchTarget // the acknowledged batches, oldest first
 	}
 	initID := func() (int64, bool) {
 		req := d.New[kmsg.InitProducerIDRequest](s)
@@ -155,15 +173,22 @@ func produceIdempotently(s *d.Sequence) {
 		case dice < 3:
 			describeProducers(s, topic)
 		case dice < 7 && len(p.sent) > 0:
+			// Resend one of the last 12 batches, which reaches beyond the five that Kafka remembers for a
+			// partition.
 			acked.send(s, newProduce(s), p.sent[max(0, len(p.sent)-1-s.IntN(12))])
 		default:
 			t := batchTarget{topic, s.Int32N(2), newTestBatch(s)}
 			h, next := &t.batch.header, p.next[t.partition]
+			// The epoch is usually the current one, and otherwise the next, the previous or a very high
+			// one.
 			h.ProducerID, h.ProducerEpoch = p.id, d.Mostly(s, p.epoch, min(p.epoch, math.MaxInt16-1)+1, max(p.epoch-1, 0), math.MaxInt16-1)
 			h.FirstSequence = d.Mostly(s, next, 0, next+1, next-1, -1, math.MaxInt32-1)
+			// A new epoch must start at sequence 0.
 			if h.ProducerEpoch != p.epoch && s.Chance(60) {
 				h.FirstSequence = 0
 			}
+			// If the batch is acknowledged, the producer continues from it. Sequence numbers wrap to 0
+			// after MaxInt32.
 			if acked.send(s, newProduce(s), t) {
 				if h.ProducerEpoch > p.epoch {
 					p.epoch, p.next = h.ProducerEpoch, [2]int32{}

@@ -18,6 +18,8 @@ func init() {
 	}})
 }
 
+// quotaEntity is the subject of a quota: a list of components, each with a type and a name. A nil name is
+// the default entity of that type.
 type quotaEntity = []kmsg.AlterClientQuotasRequestEntryEntity
 
 var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
@@ -49,6 +51,7 @@ func administerQuotas(s *d.Sequence) {
 			req := d.New[kmsg.DescribeClientQuotasRequest](s)
 			req.Strict = s.Chance(50)
 			req.Components = d.Repeat(s, 0, 2, func() kmsg.DescribeClientQuotasRequestComponent {
+				// Match types 0 to 2 are valid. Only the exact match may have a name.
 				c := kmsg.DescribeClientQuotasRequestComponent{EntityType: entityType(), MatchType: kmsg.QuotasMatchType(d.Mostly(s, s.IntN(3), 3, -1))}
 				if c.MatchType == kmsg.QuotasMatchTypeExact || s.Chance(5) {
 					c.Match = name()
@@ -65,6 +68,7 @@ func administerQuotas(s *d.Sequence) {
 			if entity[0].Type == "ip" {
 				entity[0].Name = d.Pick(s, nil, new("")) // Kafka would resolve a host name
 			}
+			// Use a user with a second component or, sometimes, an entity without components.
 			if s.Chance(30) {
 				entity = quotaEntity{{Type: "user", Name: name()}, {Type: d.Mostly(s, "client-id", "user", "ip"), Name: name()}}[:d.Mostly(s, 2, 0)]
 			}
@@ -101,6 +105,8 @@ func removeQuotas(s *d.Sequence) {
 	s.SendUncompared(req)
 }
 
+// quotaNames returns the valid entity names of a sequence: a plain one, one with special characters, and
+// the default.
 func quotaNames(s *d.Sequence) []*string {
 	return []*string{new(s.Name("a")), new(s.Name("b /é")), nil}
 }

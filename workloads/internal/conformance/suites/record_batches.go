@@ -45,6 +45,7 @@ func mostlyTopic(s *d.Sequence, topics []d.Topic) d.Topic {
 	return d.Topic{Name: d.Pick(s, s.Name("missing"), s.Name("a b"), "", "__cluster_metadata"), ID: d.Pick(s, [16]byte{0xab}, [16]byte{}), Partitions: 1}
 }
 
+// mostlyPartition returns one of the topic's partitions or, sometimes, an index that is out of range.
 func mostlyPartition(s *d.Sequence, t d.Topic) int32 {
 	return d.Mostly(s, s.Int32N(t.Partitions), 0, t.Partitions, -1)
 }
@@ -63,6 +64,7 @@ func newTestBatch(s *d.Sequence) *testBatch {
 	b := &testBatch{header: kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}}
 	b.header.FirstTimestamp = pastMillis + s.Int64N(20)
 	for i := range 1 + s.Int32N(4) {
+		// The first record has the batch's first timestamp. The others may be earlier or later.
 		r := kmsg.Record{OffsetDelta: i, TimestampDelta64: int64(min(i, 1)) * (s.Int64N(10) - 3), Key: []byte{'a' + byte(s.IntN(4))}}
 		r.Value = d.Mostly(s, bytes.Repeat([]byte("v"), s.IntN(40)), nil)
 		if s.Chance(20) {
@@ -75,6 +77,8 @@ func newTestBatch(s *d.Sequence) *testBatch {
 	return b
 }
 
+// encode returns the batch in wire format, with a producer id that may differ between the brokers. It
+// computes the lengths and the CRC, and takes all other header fields as they are.
 func (b *testBatch) encode(producerID int64) []byte {
 	apply := func(damage func([]byte) []byte, p []byte) []byte {
 		if damage != nil {
@@ -88,12 +92,15 @@ func (b *testBatch) encode(producerID int64) []byte {
 		h.Records = append(binary.AppendVarint(h.Records, int64(len(body))), body...)
 	}
 	h.Records = apply(b.damageRecords, h.Records)
+	// With an unknown codec, the records stay uncompressed.
 	if packed, err := codec.Compress(int8(h.Attributes&7), nil, h.Records); err == nil {
 		h.Records = packed
 	}
 	h.ProducerID, h.Records = producerID, apply(b.damagePayload, h.Records)
+	// Length excludes the base offset and itself, which take 12 bytes.
 	h.Length = int32(record.HeaderSize - 12 + len(h.Records))
 	p := h.AppendTo(nil)
+	// The CRC field ends at FrameSize and covers everything after it.
 	binary.BigEndian.PutUint32(p[record.FrameSize-4:], crc32.Checksum(p[record.FrameSize:], crc32.MakeTable(crc32.Castagnoli)))
 	return apply(b.damageBatch, p)
 }
@@ -105,7 +112,8 @@ type batchTarget struct {
 	batch     *testBatch
 }
 
-// sendBatches adds batches to a request, sends it and returns the results of its partitions.
+// sendBatches sends a copy of req with the batches added, and returns Kafka's results for its partitions.
+// The batches have the producer ids that Kafka assigned, so pawl gets them encoded with its own.
 func sendBatches(s *d.Sequence, req *kmsg.ProduceRequest, targets ...batchTarget) (results []kmsg.ProduceResponseTopicPartition) {
 	build := func(producerID func(int64) int64) *kmsg.ProduceRequest {
 		req := *req
@@ -126,17 +134,19 @@ func sendBatches(s *d.Sequence, req *kmsg.ProduceRequest, targets ...batchTarget
 	return results
 }
 
-// A rule sees only one request, so these timeout values tell it about earlier ones.
+// A rule sees only one request. The suites pass it facts about earlier requests by giving a Produce one of
+// these timeouts, instead of the usual 60,000 ms.
 const (
-	resendTimeoutMillis      = 59_999 // the batch was acknowledged before
-	afterRewindTimeoutMillis = 59_998 // it has the right sequence, and follows one with a lower sequence
+	resendTimeoutMillis      = 59_999 // the batch is a duplicate of an acknowledged one
+	afterRewindTimeoutMillis = 59_998 // it has the expected sequence, but an earlier one was too low
 )
 
 // acknowledged is the set of idempotent batches that Kafka has acknowledged. A key is the partition,
 // producer id, epoch, base sequence and record count.
 type acknowledged map[[5]int64]bool
 
-// send sends one batch, and reports whether it was acknowledged.
+// send sends one batch, and reports whether Kafka acknowledged it. If the batch was acknowledged before, it
+// marks req with resendTimeoutMillis.
 func (a acknowledged) send(s *d.Sequence, req *kmsg.ProduceRequest, t batchTarget) bool {
 	h := &t.batch.header
 	key := [...]int64{int64(t.partition), h.ProducerID, int64(h.ProducerEpoch), int64(h.FirstSequence), int64(h.NumRecords)}
@@ -149,6 +159,7 @@ func (a acknowledged) send(s *d.Sequence, req *kmsg.ProduceRequest, t batchTarge
 	return ok
 }
 
+// newProduce returns a valid Produce request without batches.
 func newProduce(s *d.Sequence) *kmsg.ProduceRequest {
 	return &kmsg.ProduceRequest{Version: s.Version(kmsg.Produce, 3), Acks: d.Pick[int16](s, -1, 1), TimeoutMillis: 60_000}
 }
@@ -169,6 +180,8 @@ func decodeFetched(value any) any {
 	for rest := value.([]byte); ; {
 		b, after, err := record.Cut(rest)
 		if err != nil {
+			// Peek checks only the length. If it succeeds, the batch is complete but corrupt, and the error
+			// takes part in the comparison.
 			if _, _, short := record.Peek(rest); short == nil {
 				batches = append(batches, fetchedBatch{Header: err.Error()})
 			}
@@ -177,6 +190,8 @@ func decodeFetched(value any) any {
 		f := fetchedBatch{ProducerID: int64(b.ProducerID()), Header: fmt.Sprintf("offsets=%d-%d epoch=%d attributes=%#x max=%s producer=%d/%d",
 			b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(), b.Attributes(), brokerTime(int64(b.MaxTimestamp())), b.ProducerEpoch(), b.BaseSequence())}
 		for e, err := range codec.Records(b, 1<<20) {
+			// The brokers are known to differ in a marker's headers and coordinator epoch. Move them to
+			// fields of their own, which rules can name. Of the value, keep the two bytes of its version.
 			if m, ok := b.Marker(); ok {
 				f.MarkerHeaders, f.CoordinatorEpoch, e.RawHeaders, e.Value = e.HeaderCount, m.CoordinatorEpoch, nil, e.Value[:2]
 			}
@@ -186,7 +201,8 @@ func decodeFetched(value any) any {
 	}
 }
 
-// mergeTopics joins the entries of a topic, which Kafka repeats to keep a session's order.
+// mergeTopics joins the entries that a Fetch response has for the same topic. Kafka repeats a topic to keep
+// the order of a session's partitions.
 func mergeTopics(value any) any {
 	merged := []kmsg.FetchResponseTopic{}
 	for _, t := range value.([]kmsg.FetchResponseTopic) {

@@ -14,6 +14,7 @@ import (
 
 // This file lists the known differences in the produce, fetch and transaction APIs.
 
+// Paths of response fields, and an error name, that several rules use.
 const (
 	produceCode    = "Produce.Topics.Partitions.ErrorCode"
 	fetchPartition = "Fetch.Topics.Partitions."
@@ -43,7 +44,8 @@ func isResend(x d.Difference) bool {
 	return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == resendTimeoutMillis
 }
 
-// anyProduced selects the Produce requests with a batch that matches. rest follows the batch.
+// anyProduced matches a Produce request if matches returns true for the first batch of any partition. rest
+// is the partition's data after that batch.
 func anyProduced(matches func(b record.Batch, rest []byte) bool) func(d.Difference) bool {
 	return func(x d.Difference) bool {
 		for _, t := range x.Request.(*kmsg.ProduceRequest).Topics {
@@ -57,7 +59,9 @@ func anyProduced(matches func(b record.Batch, rest []byte) bool) func(d.Differen
 	}
 }
 
-// isIrregular reports whether a batch has a fault that Kafka ignores or repairs.
+// isIrregular reports whether a batch has a fault that pawl rejects and Kafka ignores or repairs: trailing
+// bytes that are too few for another batch, an attribute that only a broker should set, inconsistent
+// producer fields, or offset deltas that are not consecutive.
 func isIrregular(b record.Batch, rest []byte) bool {
 	_, err := codec.Check(b, 1<<20)
 	return len(rest) > 0 && len(rest) < record.HeaderSize || b.LogAppendTime() || b.DeleteHorizon() || errors.Is(err, codec.ErrProducer) ||
@@ -95,6 +99,8 @@ func hasInvalidReadLimit(x d.Difference) bool {
 	})
 }
 
+// fetchesZeroTopicID matches a Fetch that uses topic ids and involves the zero id. It also checks the
+// response, because the id may have entered the fetch session with an earlier request.
 func fetchesZeroTopicID(x d.Difference) bool {
 	req, resp := x.Request.(*kmsg.FetchRequest), x.PawlResponse.(*kmsg.FetchResponse)
 	return req.Version >= 13 &&
@@ -103,7 +109,8 @@ func fetchesZeroTopicID(x d.Difference) bool {
 			slices.ContainsFunc(req.ForgottenTopics, func(t kmsg.FetchRequestForgottenTopic) bool { return t.TopicID == [16]byte{} }))
 }
 
-// abortsAboveLastStable selects an aborted transaction of which the response has no record.
+// abortsAboveLastStable matches an entry of Kafka's AbortedTransactions that starts at or above the last
+// stable offset, so that the response has none of its records. x.Kafka is the formatted entry.
 func abortsAboveLastStable(x d.Difference) bool {
 	for _, t := range x.KafkaResponse.(*kmsg.FetchResponse).Topics {
 		for _, p := range t.Partitions {
@@ -131,6 +138,8 @@ var transactionRules = []d.Rule{
 	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(11, 11)},
 	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(0, 3)},
 	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(4, 4)},
+	// The suite uses this timeout to mark a batch with the expected sequence that follows one whose
+	// sequence was too low.
 	{Name: "unverified-sequence", Field: produceCode, Kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", Pawl: "NONE", Diverges: true, Rare: true,
 		When: func(x d.Difference) bool {
 			return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == afterRewindTimeoutMillis
@@ -140,15 +149,20 @@ var transactionRules = []d.Rule{
 	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
 	{Name: "empty-transactional-id", Field: "AddPartitionsToTxn.Transactions.Topics.Partitions.ErrorCode", Pawl: "INVALID_REQUEST", When: addsWithoutID},
 	{Name: "client-markers", Field: markerCode, Pawl: "CLUSTER_AUTHORIZATION_FAILED", Diverges: true},
+	// The suite also sends markers with the coordinator epochs 5 and -1. Kafka stores the request's epoch,
+	// while pawl keeps the partition's.
 	{Name: "client-markers", Field: fetchPartition + "RecordBatches.CoordinatorEpoch", Kafka: "5", Diverges: true},
 	{Name: "client-markers", Field: fetchPartition + "RecordBatches.CoordinatorEpoch", Pawl: "-1", Diverges: true},
 	{Name: "client-markers", Field: markerCode, Pawl: "INVALID_REQUEST", Diverges: true},
 }
 
+// txnVersionIn matches the request versions from first to last, inclusive.
 func txnVersionIn(first, last int16) func(d.Difference) bool {
 	return func(x d.Difference) bool { return first <= x.Request.GetVersion() && x.Request.GetVersion() <= last }
 }
 
+// addsWithoutID matches an AddPartitionsToTxn with an empty transactional id. From version 4, the id is in
+// Transactions instead of at the top level.
 func addsWithoutID(x d.Difference) bool {
 	req := x.Request.(*kmsg.AddPartitionsToTxnRequest)
 	return req.TransactionalID == "" && (len(req.Transactions) == 0 || req.Transactions[0].TransactionalID == "")

@@ -1,11 +1,34 @@
 // Package suites has the request generators and known differences of `make conformance`, which
 // compares pawl's responses with Apache Kafka's. Most files register the suites of one group of APIs.
 //
-// The files import package differential as d. A d.Sequence is one seeded series of requests that is
-// sent to both brokers. d.Pick chooses among values uniformly, and d.Mostly returns its first value
-// nine times in ten, and otherwise one of the unusual ones that follow. A d.Rule accepts a known
-// difference; docs/compatibility.md has a table row with the reason for each. A situation is a label
-// that a sequence sets so that a rule can match the brokers' state.
+// The files import package differential as d. A d.Suite generates the requests for some APIs; its Weight is
+// its share of all requests. A d.Sequence is one seeded series of requests that is sent to both brokers.
+// Several sequences run at once, unless the suite is Serial. The main methods of a sequence are:
+//   - Send sends a request to both brokers, compares the responses and returns Kafka's. SendEach takes a
+//     separate form of the request for each broker. Start does not wait for the responses.
+//   - SendUncompared returns both responses, Kafka's first, without comparing them.
+//   - Await repeats a request on each broker until its response meets a condition.
+//   - Name adds the sequence's unique prefix to a name.
+//   - Version returns a random version of an API, no lower than the given one.
+//   - Chance is true in the given percentage of calls.
+//   - Mutate sets a random field of a request, other than the named ones, to a boundary value.
+//
+// d.New returns a request with default values and a random version. d.Pick chooses among values uniformly.
+// d.Mostly returns its first value nine times in ten, and otherwise one of the unusual ones that follow.
+// d.Repeat generates a slice whose length is between two inclusive bounds.
+//
+// A d.Field changes how a response field is compared: Convert transforms it first, and Symbol marks a value
+// that each broker chooses for itself, so that the two need only correspond. d.ForPawl translates such a
+// value from Kafka's to pawl's.
+//
+// A d.Rule accepts a known difference; docs/compatibility.md has a table row with the reason for each. It
+// matches if the response field Field has the values Kafka and Pawl, where "" matches any value, and When
+// returns true. Diverges ends the sequence after a match, because the brokers' states now differ. Rare
+// means that a full run need not trigger the rule. A situation is a label that a sequence sets so that a
+// rule can match the brokers' state. The Keys of a d.Difference identify the array elements that enclose
+// the field, outermost first.
+//
+// The fields and rules of one suite apply in all suites.
 package suites
 
 import (

@@ -37,7 +37,7 @@ func timeoutRules() (rules []d.Rule) {
 type timeoutClient struct {
 	*d.Sequence
 	log   d.Topic
-	names int
+	names int   // number of names that newName has generated
 	start int64 // the log start offset
 }
 
@@ -89,6 +89,8 @@ func (c *timeoutClient) listOffsets(timeout int32) {
 	c.Send(req)
 }
 
+// deleteRecords advances the log start offset by one. produce has appended at least two records since the
+// last call, so the offset is valid.
 func (c *timeoutClient) deleteRecords(timeout int32) {
 	c.start++
 	req := d.New[kmsg.DeleteRecordsRequest](c.Sequence)

@@ -43,6 +43,7 @@ func isInternalError(diff d.Difference) bool {
 	return strings.Contains(d.Format(diff.KafkaResponse), "ErrorCode=UNKNOWN_SERVER_ERROR")
 }
 
+// mixesNamesAndIDs matches a Metadata request that asks for some topics by id and for others without one.
 func mixesNamesAndIDs(diff d.Difference) bool {
 	topics := diff.Request.(*kmsg.MetadataRequest).Topics
 	return slices.ContainsFunc(topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != [16]byte{} }) &&
@@ -53,6 +54,8 @@ func exceedsPartitionLimit(diff d.Difference) bool {
 	return slices.ContainsFunc(diff.Request.(*kmsg.CreateTopicsRequest).Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return t.NumPartitions > 10_000 })
 }
 
+// createsCollidingTopics matches a topic if the same request creates another whose name differs only in '.'
+// and '_'. Kafka treats such names as colliding.
 func createsCollidingTopics(diff d.Difference) bool {
 	name := diff.Keys[0]
 	return slices.ContainsFunc(diff.Request.(*kmsg.CreateTopicsRequest).Topics, func(t kmsg.CreateTopicsRequestTopic) bool {
@@ -89,6 +92,7 @@ func (a *topicAdmin) send(req kmsg.Request, except ...string) kmsg.Response {
 // name returns a name that is usually valid, and may collide with another.
 func (a *topicAdmin) name() string {
 	s := a.Sequence
+	// A topic name may have at most 249 characters.
 	longest := s.Name(strings.Repeat("x", 249))[:249]
 	return d.Mostly(s, s.Name(d.Pick(s, "a", "a", "b", "b", "c.d", "c_d")), "", ".", "..", s.Name("é"), s.Name("a b"), longest, longest+"x")
 }
@@ -97,6 +101,7 @@ func (a *topicAdmin) id() [16]byte { return d.Pick(a.Sequence, a.ids...) }
 
 func (a *topicAdmin) partition() int32 { return d.Mostly(a.Sequence, a.Int32N(2), 2, 99, -1) }
 
+// replicas usually returns the only valid assignment, and otherwise one that is null, empty or invalid.
 func (a *topicAdmin) replicas() []int32 {
 	return d.Mostly(a.Sequence, []int32{nodeID}, nil, []int32{}, []int32{2}, []int32{-1}, []int32{nodeID, nodeID}, []int32{nodeID, 2})
 }
@@ -112,6 +117,7 @@ func (a *topicAdmin) create() {
 			ReplicationFactor: d.Mostly(s, d.Pick[int16](s, 1, -1), 0, 2, -2, math.MaxInt16),
 		}
 		if s.Chance(30) {
+			// Assign the replicas explicitly. That is valid only if both counts are -1.
 			topic.NumPartitions, topic.ReplicationFactor = d.Mostly[int32](s, -1, 1), d.Mostly[int16](s, -1, 1)
 			for i := range 1 + s.Int32N(2) {
 				topic.ReplicaAssignment = append(topic.ReplicaAssignment,
@@ -133,6 +139,7 @@ func (a *topicAdmin) create() {
 func (a *topicAdmin) delete() {
 	s := a.Sequence
 	req := d.New[kmsg.DeleteTopicsRequest](s)
+	// Favor version 6, which uses Topics and can delete by id. Earlier versions use TopicNames.
 	req.Version = d.Pick(s, req.Version, s.Version(kmsg.DeleteTopics, 6))
 	req.TopicNames = d.Repeat(s, 1, 2, a.name)
 	req.Topics = d.Repeat(s, 1, 3, func() kmsg.DeleteTopicsRequestTopic {
@@ -155,6 +162,8 @@ func (a *topicAdmin) addPartitions() {
 		}
 		return topic
 	})
+	// Internal topics are shared by all sequences, so a change to one is only validated, and the request is
+	// not mutated.
 	if req.ValidateOnly && s.Chance(10) {
 		req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: d.Pick(s, "__consumer_offsets", "__transaction_state", "__cluster_metadata"), Count: 2}}
 		s.Send(req)
@@ -163,6 +172,8 @@ func (a *topicAdmin) addPartitions() {
 	a.send(req, "Count") // Kafka runs out of memory on a huge count
 }
 
+// metadata sends a Metadata request for topics by name or by id, or for all topics. Before version 4, a
+// request always allows automatic creation.
 func (a *topicAdmin) metadata() {
 	s := a.Sequence
 	req := d.New[kmsg.MetadataRequest](s)
@@ -182,9 +193,12 @@ func (a *topicAdmin) metadata() {
 		return
 	}
 	for _, topic := range s.Send(req).(*kmsg.MetadataResponse).Topics {
+		// Remember the ids of this sequence's topics, which may have been created automatically.
 		if topic.TopicID != [16]byte{} && !topic.IsInternal && topic.Topic != nil && strings.HasPrefix(*topic.Topic, s.Name("")) {
 			a.ids = append(a.ids, topic.TopicID)
 		}
+		// Kafka creates the topic in the background. Wait for it, so that the next request finds both
+		// brokers in the same state.
 		if req.AllowAutoTopicCreation && topic.ErrorCode == kerr.UnknownTopicOrPartition.Code {
 			s.Await(&kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{{Topic: topic.Topic}}}, func(resp kmsg.Response) bool {
 				return resp.(*kmsg.MetadataResponse).Topics[0].ErrorCode == 0
@@ -220,6 +234,7 @@ func (a *topicAdmin) describePartitions() {
 func (a *topicAdmin) elect() {
 	s := a.Sequence
 	req := d.New[kmsg.ElectLeadersRequest](s)
+	// Type 0 is a preferred election and 1 an unclean one. The others are invalid.
 	req.ElectionType = d.Mostly(s, d.Pick[int8](s, 0, 1), 2, -1)
 	if s.Chance(90) {
 		req.Topics = d.Repeat(s, 0, 2, func() kmsg.ElectLeadersRequestTopic {

@@ -11,7 +11,9 @@ import (
 )
 
 // This suite runs two transactional producers against one topic, with either version of the
-// transaction protocol.
+// transaction protocol. record_batches.go has the helpers that build, send and fetch batches. Its
+// mostlyTopic and mostlyPartition usually return an existing topic or partition, and sometimes one that
+// does not exist.
 
 func init() {
 	register(d.Suite{Name: "transactions", Weight: 9, Run: runTransactions, Rules: transactionRules, Fields: map[string]d.Field{
@@ -23,15 +25,16 @@ func init() {
 type txnClient struct {
 	s        *d.Sequence
 	topic    d.Topic
-	id       string
-	version2 bool // it uses the request versions of KIP-890
-	producer int64
+	id       string // the transactional id
+	version2 bool   // it uses the request versions of KIP-890
+	producer int64  // the producer id, as Kafka assigned it
 	epoch    int16
-	next     [2]int32 // by partition, the next sequence number
-	rewound  [2]bool  // a batch had a sequence below next
-	acked    acknowledged
+	next     [2]int32     // by partition, the next sequence number
+	rewound  [2]bool      // by partition, whether a batch was sent with a sequence below next
+	acked    acknowledged // sends batches and remembers those that were acknowledged
 }
 
+// runTransactions sends 100 random requests, and then writes markers as an administrator.
 func runTransactions(s *d.Sequence) {
 	topic := createLog(s, "t", 2, "compression.type="+d.Mostly(s, "producer", "zstd"))
 	var clients []*txnClient
@@ -42,7 +45,8 @@ func runTransactions(s *d.Sequence) {
 		}
 		clients = append(clients, c)
 	}
-	s.Cleanup(func() { // a timeout would write markers during other sequences
+	// Abort open transactions. Otherwise their timeouts would write markers during other sequences.
+	s.Cleanup(func() {
 		for _, c := range clients {
 			s.SendUncompared(&kmsg.InitProducerIDRequest{TransactionalID: &c.id, TransactionTimeoutMillis: 1000})
 		}
@@ -75,6 +79,8 @@ func runTransactions(s *d.Sequence) {
 			c.readOffsets()
 		}
 	}
+	// The markers come last, because the brokers often differ on them, which ends the sequence. After each,
+	// compare the log with read_uncommitted (0) and read_committed (1).
 	for range 3 {
 		d.Pick(s, clients...).writeMarker()
 		fetchAll(s, topic, 0)
@@ -82,7 +88,8 @@ func runTransactions(s *d.Sequence) {
 	}
 }
 
-// identity returns the client's transactional id, producer id and epoch, or a wrong one.
+// identity returns the client's transactional id, producer id and epoch. In 8% of the calls, one of the
+// three is wrong.
 func (c *txnClient) identity() (id string, producer int64, epoch int16) {
 	switch id, producer, epoch = c.id, c.producer, c.epoch; c.s.IntN(50) {
 	case 0:
@@ -95,7 +102,8 @@ func (c *txnClient) identity() (id string, producer int64, epoch int16) {
 	return id, producer, epoch
 }
 
-// version returns a version from the range of the client's transaction protocol.
+// version returns a random version of an API that suits the client's transaction protocol: firstOfVersion2
+// or later for version 2 of the protocol, and otherwise one in [lowest, firstOfVersion2).
 func (c *txnClient) version(key kmsg.Key, lowest, firstOfVersion2 int16) int16 {
 	if c.version2 {
 		return c.s.Version(key, firstOfVersion2)
@@ -124,6 +132,7 @@ func (c *txnClient) adopt(producer int64, epoch int16) {
 
 func (c *txnClient) initProducerID() {
 	s, req := c.s, d.New[kmsg.InitProducerIDRequest](c.s)
+	// By default the timeout may be at most 900,000 ms.
 	req.TransactionalID, req.TransactionTimeoutMillis = new(d.Mostly(s, c.id, c.id, "")), d.Mostly[int32](s, 600_000, 0, -1, 900_000, 900_001)
 	if s.Chance(50) {
 		_, req.ProducerID, req.ProducerEpoch = c.identity()
@@ -134,6 +143,8 @@ func (c *txnClient) initProducerID() {
 	c.settle()
 }
 
+// addPartitions sends an AddPartitionsToTxn. It sets both the top-level fields, for versions up to 3, and
+// Transactions, for later ones.
 func (c *txnClient) addPartitions() {
 	s, req := c.s, d.New[kmsg.AddPartitionsToTxnRequest](c.s)
 	req.Version = c.version(kmsg.AddPartitionsToTxn, 0, 4)
@@ -158,7 +169,10 @@ func (c *txnClient) produce() {
 		return
 	}
 	req.Version, req.TransactionID = c.version(kmsg.Produce, 3, 12), d.Mostly(s, &id, &id, &id, nil)
+	// Bit 4 of the attributes marks the batch as transactional.
 	h.Attributes, h.ProducerID, h.ProducerEpoch, h.FirstSequence = 1<<4, producer, epoch, d.Mostly(s, next, next, next+1, 0)
+	// Kafka may remember a sequence that was too low and then reject the expected one. The special timeout
+	// lets the rule unverified-sequence recognize that case.
 	if h.FirstSequence < next {
 		c.rewound[t.partition] = true
 	} else if h.FirstSequence == next && c.rewound[t.partition] {
@@ -195,6 +209,8 @@ func (c *txnClient) commitOffsets() {
 	s.Send(req)
 }
 
+// end commits or aborts the transaction, and sometimes repeats the request as a retry would. In version 2
+// of the protocol, the response has the producer id and epoch for the next transaction.
 func (c *txnClient) end() {
 	req := &kmsg.EndTxnRequest{Version: c.version(kmsg.EndTxn, 0, 5), Commit: c.s.Chance(60)}
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch = c.identity()
@@ -233,7 +249,8 @@ func (c *txnClient) readOffsets() {
 		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: c.topic.Name, Partitions: []int32{0, 1}}}})
 }
 
-// writeMarker ends a transaction as an administrator does (KIP-664).
+// writeMarker ends a transaction as an administrator does (KIP-664). The marker is usually an abort with
+// coordinator epoch 0.
 func (c *txnClient) writeMarker() {
 	s, req := c.s, d.New[kmsg.WriteTxnMarkersRequest](c.s)
 	m := kmsg.WriteTxnMarkersRequestMarker{Committed: s.Chance(10), CoordinatorEpoch: d.Mostly[int32](s, 0, -1, 5)}
