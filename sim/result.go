@@ -39,15 +39,16 @@ type Result struct {
 	Faults map[string]int64
 	// Reached counts coverage points.
 	Reached    map[string]int64
-	History    *history.History
-	Recoveries int64
+	History    *history.History // the operations of the recorded clients
+	Recoveries int64            // how often a process recovered a data directory at its start
 	// Calls counts, by node and kind of fault, the points at which a plan can inject that fault:
 	// the file system calls or packets while the workload ran.
 	Calls [][swarm.FaultKinds]int64
 	// Cuts lists the power cuts in order.
 	Cuts []Cut
-	// Followed has an entry for each packet that the workload phase sent after the first one
-	// that the plan dropped. An entry is true if the packet was between the same two hosts.
+	// Followed has an entry for each packet that was delivered under load after the first one that the plan
+	// dropped. An entry is true if the packet was on another connection with the same hosts and port, where a
+	// retry would be sent.
 	Followed []bool
 	// Known means that Options.Cut ended the run early, because its caller had already explored
 	// the state after a power cut.
@@ -80,6 +81,7 @@ func (w *World) result() Result {
 	if c.FaultsEnded {
 		r.AfterHealing = k.Now().Sub(c.LoadEnd)
 	}
+	// Complete the plan with the faults, and below with the clients' turns, so that it replays the run.
 	r.Plan.Decided, r.Plan.Faults = true, w.faults.Injected
 	for _, cut := range c.PowerCuts {
 		r.Cuts = append(r.Cuts, Cut(cut))

@@ -41,9 +41,9 @@ type Options struct {
 	// Visit, if not nil, is called before each event under load, with the event's time. It
 	// may block. The faults that it returns are injected next and added to the result's plan.
 	Visit func(next clock.Instant) []plan.Fault
-	// Cut, if not nil, is called at each power cut with the event's number and a digest of
-	// the disk, and reports whether the run continues. Two runs that were equal until then
-	// and have the same digest stay equal.
+	// Cut, if not nil, is called at each power cut with the event's number and a digest of what is left on
+	// the disk, and reports whether the run continues. Two runs that were equal until then and have the same
+	// digest stay equal, so an exhaustive search can end the second.
 	Cut func(event int64, left uint64) bool
 }
 
@@ -62,8 +62,10 @@ func Run(p plan.Plan, o Options) (Result, error) { return newWorld(p).run(o) }
 
 func newWorld(p plan.Plan) *World {
 	cfg := p.Config
+	// Enable every kind of fault that the plan lists, because checkers and workloads consult the
+	// configuration to learn what can happen. The interval itself is unused in a decided plan.
 	for _, f := range p.Faults {
-		cfg.SetIntervalMillis(f.Kind, max(cfg.IntervalMillis(f.Kind), 1)) // a planned fault is enabled at any rate
+		cfg.SetIntervalMillis(f.Kind, max(cfg.IntervalMillis(f.Kind), 1))
 	}
 	c := cluster.New(p.Seed, cfg)
 	load := workload.New(c)

@@ -10,6 +10,7 @@ import (
 // Stream returns the random number generator for one purpose. It depends only on its
 // arguments, so removing one fault from a run does not change any other draw.
 func Stream(seed uint64, purpose string, index ...uint64) *rand.Rand {
+	// Hash the arguments, and hash the result again for the second word of the generator's seed.
 	var a, b digest.Digest
 	a.Word(seed)
 	a.String(purpose)

@@ -43,7 +43,8 @@ func (t *Trace) Wanted() bool { return t.text != nil }
 // Sum returns the digest of all events so far.
 func (t *Trace) Sum() digest.Digest { return t.sum }
 
-// Event adds an event to the digest and prints it as one line.
+// Event adds an event to the digest and prints it as one line. The meaning of the numbers a, b and c depends
+// on the event.
 func (t *Trace) Event(source string, event string, a, b, c uint64) {
 	t.sum.Word(uint64(*t.now))
 	t.sum.String(source)

@@ -19,13 +19,13 @@ import (
 type finder struct {
 	pkg     *packages.Package
 	text    []byte
-	name    string // file name, relative to the module
-	fn      string
+	name    string            // file name, relative to the module
+	fn      string            // name of the function being visited
 	stack   []ast.Node        // ancestors of the current node
 	ends    map[ast.Stmt]bool // statements that end their function
 	before  int               // number of mutants in earlier files
 	found   []Mutant          // mutants in this file
-	inserts []insert
+	inserts []insert          // text that implements them
 }
 
 // file visits every function of a file.
@@ -58,6 +58,7 @@ func isDiagnosticFunc(fn *ast.FuncDecl) bool {
 	return false
 }
 
+// visit is the callback of ast.Inspect, which passes nil after a node's children. It maintains stack.
 func (f *finder) visit(n ast.Node) bool {
 	if n == nil {
 		f.stack = f.stack[:len(f.stack)-1]
@@ -92,6 +93,7 @@ func (f *finder) node(n ast.Node) bool {
 		}
 		f.condition(n.Cond)
 	case *ast.CaseClause:
+		// The cases of a switch without a tag are conditions. ancestor(1) is the switch's body.
 		if s, ok := f.ancestor(2).(*ast.SwitchStmt); ok && s.Tag == nil {
 			for _, cond := range n.List {
 				f.condition(cond)
@@ -106,7 +108,7 @@ func (f *finder) node(n ast.Node) bool {
 		if slices.ContainsFunc(n.Lhs, f.isDiagnostic) {
 			return false
 		}
-		if n.Tok != token.DEFINE {
+		if n.Tok != token.DEFINE { // deleting a declaration would not compile
 			f.statement(n)
 		}
 	case *ast.IncDecStmt:
@@ -123,7 +125,7 @@ func (f *finder) node(n ast.Node) bool {
 			f.statement(n)
 		}
 	case *ast.BinaryExpr:
-		if f.pkg.TypesInfo.Types[n].Value == nil {
+		if f.pkg.TypesInfo.Types[n].Value == nil { // constant expressions must stay constant
 			f.binary(n)
 		}
 	case *ast.CallExpr:
@@ -205,7 +207,8 @@ func isLogType(t types.Type) bool {
 	return ok && (declaredIn(n.Obj(), "slog") || n.Obj().Name() == "Line")
 }
 
-// statement adds the mutant that deletes s.
+// statement adds the mutant that deletes s. It skips statements in other positions than a block or a case,
+// such as the initializer of an if, where they cannot be wrapped.
 func (f *finder) statement(s ast.Stmt) {
 	switch f.ancestor(1).(type) {
 	case *ast.BlockStmt, *ast.CaseClause:
@@ -233,6 +236,7 @@ func (f *finder) boolean(e ast.Expr) bool {
 	return ok && t.Value == nil && b.Info()&types.IsBoolean != 0
 }
 
+// binary adds the mutants of a binary expression.
 func (f *finder) binary(b *ast.BinaryExpr) {
 	switch b.Op {
 	case token.LAND, token.LOR:
@@ -247,8 +251,9 @@ func (f *finder) binary(b *ast.BinaryExpr) {
 	}
 }
 
-// operand adds the mutant that deletes one operand of a chain of && or ||. It skips nil
-// checks of pointers, whose deletion would only panic.
+// operand adds the mutant that deletes one operand of a chain of && or ||, by making it true or false
+// respectively. It skips an operand that continues the chain, which is visited later, and nil checks of
+// pointers, whose deletion would only panic. It also skips constants.
 func (f *finder) operand(chain *ast.BinaryExpr, e ast.Expr) {
 	if b, ok := e.(*ast.BinaryExpr); ok && (b.Op == chain.Op || f.pointer(b.X) && f.pkg.TypesInfo.Types[b.Y].IsNil()) || !f.boolean(e) {
 		return
@@ -279,6 +284,8 @@ func (f *finder) bound(b *ast.BinaryExpr) {
 		return
 	}
 	form := bounds[b.Op]
+	// The two mutants get consecutive numbers, so the call needs only the first. `a < b` becomes a call of
+	// lever.Less with n, a and b: text can only be inserted, so the operator is put in a comment.
 	n := f.mutant(b, "%s uses %s", f.quote(b), form.other)
 	f.mutant(b, "%s has its bound %s", f.quote(b), form.off)
 	f.wrap(b.Pos(), b.End(), "lever."+form.name+"("+n+", ", ")")
@@ -299,12 +306,13 @@ func (f *finder) equality(b *ast.BinaryExpr) {
 	f.condition(b)
 }
 
-// sum adds the off-by-one mutant of an addition or subtraction. It skips times, which are
-// in nanoseconds, and capacity hints, since neither would have an effect.
+// sum adds the off-by-one mutant of an integer addition or subtraction, unless it is part of a longer sum. It
+// skips times, which are in nanoseconds, and capacity hints, since neither would have an effect.
 func (f *finder) sum(b *ast.BinaryExpr) {
 	if above, ok := f.ancestor(1).(*ast.BinaryExpr); ok && (above.Op == token.ADD || above.Op == token.SUB) || !f.integer(b) || f.time(b) || f.isCapacityHint(b) {
 		return
 	}
+	// The mutant adds one, except that it takes one from x+1, as if the +1 had been forgotten.
 	by, words := "Up", "more"
 	if v := f.pkg.TypesInfo.Types[b.Y].Value; b.Op == token.ADD && v != nil && constant.Compare(v, token.EQL, constant.MakeInt64(1)) {
 		by, words = "Down", "less"
@@ -323,6 +331,7 @@ func (f *finder) time(e ast.Expr) bool {
 	return ok && (n.Obj().Name() == "Duration" || n.Obj().Name() == "Instant")
 }
 
+// isCapacityHint reports whether e is an argument of make other than the length of a slice.
 func (f *finder) isCapacityHint(e ast.Expr) bool {
 	c, ok := f.ancestor(1).(*ast.CallExpr)
 	if !ok || f.builtin(c) != "make" {
@@ -348,6 +357,7 @@ func (f *finder) call(c *ast.CallExpr) {
 	case (name == "min" || name == "max") && len(c.Args) == 2 && f.pkg.TypesInfo.Types[c].Value == nil:
 		other := map[string]string{"min": "max", "max": "min"}[name]
 		n := f.mutant(c, "%s replaced by %s", f.quote(c), other)
+		// Insert a call of lever.Min or lever.Max, and put the original "min(" or "max(" in a comment.
 		f.wrap(c.Pos(), c.Lparen+1, "lever."+strings.ToUpper(name[:1])+name[1:]+"("+n+", /*", "*/")
 	case name == "" && !t.IsType():
 		for i := 1; i < len(c.Args); i++ {
@@ -356,8 +366,9 @@ func (f *finder) call(c *ast.CallExpr) {
 	}
 }
 
-// swap adds the mutant that swaps two adjacent arguments. They must be variables, because
-// the rewritten code evaluates each twice.
+// swap adds the mutant that swaps two adjacent arguments. They must be different variables, because the
+// rewritten code evaluates each twice, and of one comparable type that is no interface, because lever.Other
+// compares them.
 func (f *finder) swap(c *ast.CallExpr, a, b ast.Expr) {
 	t := f.pkg.TypesInfo.TypeOf(a)
 	if !f.variable(a) || !f.variable(b) || !types.Identical(t, f.pkg.TypesInfo.TypeOf(b)) || !types.Comparable(t) || types.IsInterface(t) || f.quote(a) == f.quote(b) {
@@ -380,7 +391,8 @@ func (f *finder) variable(e ast.Expr) bool {
 	return false
 }
 
-// mutant registers a mutant and returns its number.
+// mutant registers a mutant and returns its number, as text for the inserted code. Numbers start at 1 and run
+// through all files.
 func (f *finder) mutant(n ast.Node, format string, args ...any) string {
 	m := Mutant{File: f.name, Line: f.pkg.Fset.Position(n.Pos()).Line, Func: f.fn, Change: fmt.Sprintf(format, args...)}
 	f.found = append(f.found, m)

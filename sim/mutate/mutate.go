@@ -61,7 +61,8 @@ type insert struct {
 	text  string
 }
 
-// wrap inserts text around a range of the file. Later calls nest inside earlier ones.
+// wrap inserts text around a range of the file. Later calls nest inside earlier ones: the nth insertion has
+// the order n for its opening text and -n for its closing text, and rewritten sorts by that.
 func (f *finder) wrap(from, to token.Pos, before, after string) {
 	n := len(f.inserts) + 1
 	f.inserts = append(f.inserts, insert{f.offset(from), n, before}, insert{f.offset(to), -n, after})
@@ -79,7 +80,7 @@ func (f *finder) rewritten() []byte {
 	return append(out, f.text[last:]...)
 }
 
-// overlay is the file for go build's -overlay.
+// overlay is the file for go build's -overlay. Replace maps each source file to its rewritten copy in dir.
 type overlay struct {
 	Replace map[string]string
 	dir     string
@@ -126,6 +127,7 @@ func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
 			if len(f.found) == 0 {
 				continue
 			}
+			// Import package lever on the line of the package clause, which keeps the line numbers.
 			f.wrap(file.Name.End(), file.Name.End(), `; import "`+module+`sim/mutate/lever"`, "")
 			if err := o.add(path, f.rewritten()); err != nil {
 				return nil, "", err

@@ -66,7 +66,8 @@ func (t Turn) String() string {
 func Read(r io.Reader) (Plan, error) {
 	p := Plan{Config: swarm.Plain()}
 	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, 1<<20)
+	lines.Buffer(nil, 1<<20) // allows long lines
+	// A "decisions" line gives the number of faults and turns, so that missing lines are noticed.
 	decisions := 0
 	for n, first := 1, true; lines.Scan(); n++ {
 		line, _, _ := strings.Cut(lines.Text(), "#")

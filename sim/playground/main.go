@@ -64,6 +64,8 @@ func play(text string) error {
 		wishes <- w
 		return nil
 	}))
+	// reel holds the timeline, and its Next method returns what was added since the previous call. now is the
+	// latest message from the page.
 	var reel film.Reel
 	var now wish
 	r, err := sim.Run(p, sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) (asked []plan.Fault) {

@@ -25,9 +25,9 @@ type Line struct {
 
 // Limits on the length of the chapters.
 const (
-	maxEvents  = 20
-	maxReasons = 30
-	maxOrdered = 8
+	maxEvents  = 20 // lines of the partition's history
+	maxReasons = 30 // lines of the causal chain
+	maxOrdered = 8  // operations listed before one that is not linearizable
 	// recent is how long before the failure a fault may have been injected and still be
 	// listed as active.
 	recent = 500 * time.Millisecond
@@ -56,7 +56,7 @@ func Story(f *film.Film) []Chapter {
 // summarizer builds the chapters about one partition.
 type summarizer struct {
 	*film.Film
-	partition int
+	partition int          // index in Film.Partitions
 	nodes     map[int]bool // nodes that have held a replica of it
 }
 
@@ -112,6 +112,7 @@ func (t *summarizer) history() Chapter {
 			add(m.At, "%s is the controller, term %d", t.Hosts[m.Leader], m.Epoch)
 		}
 	}
+	// Lives holds the state changes of the nodes' processes.
 	state := map[int]film.State{}
 	for _, l := range t.Lives {
 		was := state[l.Node]
@@ -122,6 +123,7 @@ func (t *summarizer) history() Chapter {
 		state[l.Node] = l.State
 		add(l.At, "%s %s", t.Hosts[l.Node], text)
 	}
+	// Report each truncation, which shows as a fall of a node's log end offset.
 	ends := map[int]int64{}
 	for _, r := range t.Replicas {
 		if r.Partition != t.partition || r.Partition == 0 {
@@ -165,6 +167,9 @@ func (t *summarizer) order() Chapter {
 	add := func(at clock.Instant, format string, args ...any) {
 		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})
 	}
+	// No operation is at fault, so only count. An operation's Order numbers the window of the history in
+	// which it was checked, and its Place is its position in that window's linearization. Both count from 1,
+	// and are 0 if it has none.
 	if len(t.Verdict.Operations) == 0 {
 		ordered, total := 0, 0
 		for _, o := range t.Operations {
@@ -182,6 +187,8 @@ func (t *summarizer) order() Chapter {
 	}
 	for _, offending := range t.Verdict.Operations {
 		a := &t.Operations[offending]
+		// Collect the operations of the same window that were linearized (at Point) before the offending one
+		// returned.
 		var before []film.Operation
 		for _, o := range t.Operations {
 			if o.Order == a.Order && o.Place > 0 && o.Point <= a.Until {
@@ -223,7 +230,7 @@ func (t *summarizer) thing(thing film.Thing) string {
 	switch x := thing.(type) {
 	case *film.Message:
 		what := x.Kind
-		if x.Answers > 0 {
+		if x.Answers > 0 { // it refers to a request
 			what += " response"
 		}
 		if x.Fate != film.Arrived {

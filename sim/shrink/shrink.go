@@ -21,6 +21,7 @@ type Try func(plan.Plan) (plan.Plan, bool)
 // effect in a failing run.
 func Shrink(p plan.Plan, try Try) plan.Plan {
 	s := &shrinker{best: p, run: try}
+	// After the first step, repeat all kinds of simplification until none changes the plan.
 	s.shorten()
 	for {
 		was := s.best.String()
@@ -38,7 +39,7 @@ func Shrink(p plan.Plan, try Try) plan.Plan {
 }
 
 type shrinker struct {
-	best plan.Plan
+	best plan.Plan // the smallest failing plan so far
 	run  Try
 }
 
@@ -55,15 +56,15 @@ func (s *shrinker) try(p plan.Plan) bool {
 	return fails
 }
 
-// minimize removes as many of count() items as possible. It tries to remove all, then
-// halves, quarters and so on, down to single items. without returns the best plan without
-// the items in [from, next).
+// minimize removes as many of count() items as possible. It tries to remove all, then halves, quarters and so
+// on, down to single items. without returns the best plan without the items in [from, next). Each size is
+// tried from the end of the list, so a removal does not shift the items that are yet to be tried.
 func (s *shrinker) minimize(count func() int, without func(from, next int) plan.Plan) {
 	for size := count(); size > 0; size /= 2 {
 		for next := count(); next > 0; {
 			from := max(next-size, 0)
 			s.try(without(from, next))
-			next = min(from, count())
+			next = min(from, count()) // a successful run may have dropped further items
 		}
 	}
 }
@@ -94,7 +95,8 @@ func (s *shrinker) clients() {
 	})
 }
 
-// config tries to reset settings to their values in swarm.Plain.
+// config tries to reset settings to their values in swarm.Plain, the simplest configuration. Unlike names the
+// settings that differ, and Like copies the named ones. The duration is left to shorten and gaps.
 func (s *shrinker) config() {
 	plain := swarm.Plain()
 	unlike := func() []string {
@@ -107,7 +109,7 @@ func (s *shrinker) config() {
 	})
 }
 
-// cluster tries to remove the nodes with the highest ids.
+// cluster tries to remove the nodes with the highest ids, and keeps the smallest cluster that fails.
 func (s *shrinker) cluster() {
 	for n := int64(1); n < s.best.Config.Nodes; n++ {
 		p := s.best
@@ -141,7 +143,8 @@ func (s *shrinker) shorten() {
 	}
 }
 
-// durations tries to shorten each fault.
+// durations tries to shorten each fault, to 10 ms and then to four times as much until the run fails. A
+// successful try replaces the best plan, which may then have fewer faults.
 func (s *shrinker) durations() {
 	for i := 0; i < len(s.best.Faults); i++ {
 		for d := 10 * time.Millisecond; i < len(s.best.Faults) && d < s.best.Faults[i].For; d *= 4 {
@@ -155,7 +158,8 @@ func (s *shrinker) durations() {
 	}
 }
 
-// gaps tries to shorten the idle time between decisions.
+// gaps tries to shorten the idle time before each decision and before the end of the load phase: to 1 ms, an
+// eighth or a half, whichever first keeps the failure.
 func (s *shrinker) gaps() {
 	for i := 0; ; i++ {
 		at := times(&s.best)
@@ -192,7 +196,8 @@ func times(p *plan.Plan) []time.Duration {
 	return slices.Compact(out)
 }
 
-// shiftEarlier returns p with every decision at or after from moved earlier.
+// shiftEarlier returns p with every decision at or after from moved earlier, and the load phase shortened by
+// the same amount.
 func shiftEarlier(p plan.Plan, from, by time.Duration) plan.Plan {
 	p.Faults, p.Turns = slices.Clone(p.Faults), slices.Clone(p.Turns)
 	for i := range p.Faults {

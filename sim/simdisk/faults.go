@@ -45,9 +45,9 @@ func (f Fault) String() string { return faultNames[f] }
 // Hits returns the number of times that f has occurred, including before restarts.
 func (d *Disk) Hits(f Fault) int64 { return d.hits[f] }
 
-// SetFuse schedules a power cut at the nth call from now, counting from 0. An interrupted
-// write leaves a prefix. tear determines the length of that prefix and the order of
-// SyncFiles. A negative n cancels the power cut.
+// SetFuse schedules a power cut at the nth call from now, counting from 0. An interrupted write leaves a
+// prefix. tear is a random number that determines the length of that prefix and the order of SyncFiles. A
+// negative n cancels the power cut.
 func (d *Disk) SetFuse(n int64, tear uint64) { d.fuse, d.tear = n, tear }
 
 // FailRead makes the nth read from now fail, counting from 1.
@@ -114,6 +114,7 @@ func (d *Disk) due(f Fault) bool {
 	return c.left == 0
 }
 
+// newTear returns the generator that selects the sectors that a failed sync still writes.
 func newTear(tear uint64) *rand.Rand { return rand.New(rand.NewPCG(tear, 1)) }
 
 // SetCapacity limits the total size of all files. A negative value means no limit. The
@@ -179,8 +180,8 @@ func (d *Disk) Files() []FileInfo {
 	return out
 }
 
-// clean returns the file if the byte at pos is durable and has no pending overwrite, and
-// nil otherwise.
+// clean returns the file if the byte at pos is durable and has no pending overwrite, and nil otherwise. Its
+// sector must be neither dirty nor stale (left unwritten by a failed sync).
 func (d *Disk) clean(name string, pos int64) *inode {
 	n := d.find(name)
 	if n == nil || n.dir || pos < 0 || pos >= int64(len(n.data)) || pos >= n.durableSize {
@@ -284,6 +285,7 @@ func (d *Disk) tooManyFiles(op, name string) error {
 func (d *Disk) Followed(name string, pos int64) bool {
 	n := d.clean(name, pos)
 	s := sectorOf(pos)
+	// synced[s] is the number of the sync that last wrote the sector, and syncs that of the latest.
 	return n != nil && s < int64(len(n.synced)) && n.synced[s] < n.syncs
 }
 

@@ -91,9 +91,11 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	f.d.stats.Writes++
 	f.d.stats.BytesWritten += int64(len(p))
 	if f.d.inject(WriteError) {
+		// The fault's random number, tear, selects the prefix that is still written.
 		n := f.d.put(f.n, p[:f.d.faults[WriteError].tear%uint64(len(p)+1)], off)
 		return n, pathError("write", f.name, ErrIO)
 	}
+	// If FillAt has scheduled it for this write, the disk is full from now on.
 	if f.d.due(NoSpace) {
 		f.d.capacity = f.d.used
 	}
@@ -111,6 +113,7 @@ func (d *Disk) put(n *inode, p []byte, off int64) int {
 	if grow > 0 {
 		if d.capacity >= 0 && d.used+grow > d.capacity {
 			over := d.used + grow - d.capacity
+			// Drop the bytes that do not fit, but keep those that only overwrite existing data.
 			p = p[:max(int64(len(p))-over, min(int64(len(p)), int64(len(n.data))-off))]
 			grow = max(off+int64(len(p))-int64(len(n.data)), 0)
 		}
@@ -152,6 +155,8 @@ func (f *file) Sync() error {
 	}
 	f.d.stats.Syncs++
 	if err := f.d.syncable(f.name); err != nil {
+		// An injected failure writes only some sectors, and with drop evicts the others from the page cache.
+		// On a read-only disk all of them stay dirty.
 		if c := f.d.faults[SyncError]; !f.d.readOnly {
 			f.n.failSync(newTear(c.tear), c.drop)
 			if c.drop {
@@ -165,7 +170,8 @@ func (f *file) Sync() error {
 	return nil
 }
 
-// syncable returns the injected error with which a sync must fail now, or nil.
+// syncable returns the injected error with which a sync must fail now, or nil. It advances the countdown of
+// FailSync or FillSync, so it must be called once per sync.
 func (d *Disk) syncable(name string) error {
 	switch {
 	case d.readOnly:

@@ -9,15 +9,17 @@ import (
 
 // inode is a file or a directory.
 //
-// The on-disk contents of a file's sector are old[sector] if that exists, otherwise zeros
-// if the sector is dirty or stale, and otherwise the same as in data.
+// A file's data is what the page cache holds. A sector of it is dirty if it was written since the last sync,
+// and stale if a failed sync skipped it, so that no later sync writes it unless it is changed again. The
+// on-disk contents of a sector are old[sector] if that exists, otherwise zeros if the sector is dirty or
+// stale, and otherwise the same as in data.
 type inode struct {
 	dir     bool
 	entries map[string]*inode // a directory's entries as the running system sees them
 	durable map[string]*inode // a directory's entries that are synced
 
-	data        []byte // a file's contents as the running system sees them
-	durableSize int64
+	data        []byte           // a file's contents as the running system sees them
+	durableSize int64            // the size as of the last sync
 	sizes       []int64          // sizes since durableSize was set, oldest first
 	old         map[int64][]byte // on-disk contents of the sectors that differ from data
 	dirty       bitset           // sectors that the next sync writes
@@ -25,8 +27,8 @@ type inode struct {
 	broken      map[int64]bool   // sectors that cannot be read
 	syncs       uint32           // number of syncs that wrote data
 	synced      []uint32         // by sector: the number of the sync that last wrote it
-	links       int
-	handles     int
+	links       int              // directory entries that name the file
+	handles     int              // open descriptors
 }
 
 func newDir() *inode {
@@ -73,15 +75,17 @@ func (n *inode) markDirty(from, next int64) {
 		if n.dirty.has(s) {
 			continue
 		}
+		// Only a clean, durable sector has the same contents on disk as in data.
 		if !n.stale.has(s) && s < sectors(n.durableSize) && n.old[s] == nil {
 			n.keepOld(s)
 		}
 		n.stale.clear(s)
 		n.dirty.set(s)
-		delete(n.broken, s)
+		delete(n.broken, s) // rewriting repairs an unreadable sector
 	}
 }
 
+// keepOld saves the current contents of a sector as its on-disk contents.
 func (n *inode) keepOld(s int64) {
 	if n.old == nil {
 		n.old = map[int64][]byte{}
@@ -93,6 +97,7 @@ func (n *inode) keepOld(s int64) {
 	n.old[s] = was
 }
 
+// write changes the page cache. at must not be beyond the end of the file.
 func (n *inode) write(p []byte, at int64) {
 	next := at + int64(len(p))
 	if len(p) == 0 {
@@ -130,7 +135,7 @@ func (n *inode) sync() int64 {
 	}
 	n.dirty.each(func(s int64) {
 		delete(n.old, s)
-		if s < end {
+		if s < end { // sectors beyond the end were truncated
 			written += SectorSize
 			n.synced[s] = n.syncs
 		}
@@ -140,6 +145,7 @@ func (n *inode) sync() int64 {
 	return written
 }
 
+// syncSize makes the current size durable, and forgets the sectors beyond it.
 func (n *inode) syncSize() {
 	n.durableSize = int64(len(n.data))
 	n.sizes = n.sizes[:0]
@@ -153,8 +159,8 @@ func (n *inode) syncSize() {
 	n.stale.truncate(end)
 }
 
-// failSync writes a random subset of the dirty sectors and marks the others as stale. If
-// drop is set, the stale sectors revert to their on-disk contents in data too.
+// failSync writes a random subset of the dirty sectors and marks the others as stale. If drop is set, the
+// stale sectors revert to their on-disk contents in data too. Half the time the size becomes durable.
 func (n *inode) failSync(rng *rand.Rand, drop bool) {
 	n.dirty.each(func(s int64) {
 		if rng.IntN(2) == 0 {
@@ -186,6 +192,7 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 		return after
 	}
 	after := &inode{links: 1, broken: n.broken, syncs: n.syncs, synced: n.synced}
+	// A file without unsynced changes survives as it is.
 	if len(n.sizes) == 0 && n.dirty.empty() && n.stale.empty() {
 		after.data = n.data
 		after.durableSize = int64(len(n.data))
@@ -193,9 +200,11 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 	}
 	size := n.sizeAfterCrash(rng)
 	data := n.data
+	// The crash may undo a truncation. Grow the buffer, so that the old sectors can be put back.
 	for int64(len(data)) < size {
 		data = append(data, make([]byte, size-int64(len(data)))...)
 	}
+	// lose reverts a sector to its on-disk contents.
 	lose := func(s int64) {
 		at := s * SectorSize
 		end := min(at+SectorSize, int64(len(data)))
@@ -205,6 +214,8 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 		clear(data[at:end])
 		copy(data[at:end], n.old[s])
 	}
+	// Stale sectors are always lost. A dirty one is lost half the time, and otherwise sometimes keeps only
+	// the appends up to an earlier size of the file.
 	n.stale.each(lose)
 	n.dirty.each(func(s int64) {
 		switch {
@@ -219,7 +230,8 @@ func (n *inode) afterCrash(rng *rand.Rand) *inode {
 	return after
 }
 
-// sizeAfterCrash chooses one of the file sizes that a crash may leave.
+// sizeAfterCrash chooses one of the file sizes that a crash may leave, with equal probability: the synced
+// size, the current one, any size since the sync, or a sector boundary that the file grew past.
 func (n *inode) sizeAfterCrash(rng *rand.Rand) int64 {
 	now := int64(len(n.data))
 	if len(n.sizes) == 0 {

@@ -18,7 +18,8 @@ const (
 	opRename               // move node from fromName to name
 )
 
-// dirOp is a directory operation that is not durable yet.
+// dirOp is a directory operation that is not durable yet. It affects the entry name in dir, and node is the
+// file or directory that is linked, removed or moved.
 type dirOp struct {
 	kind     opKind
 	dir      *inode
@@ -103,6 +104,8 @@ func (d *Disk) syncNames(dir *inode) {
 	if len(d.pending) == 0 {
 		return
 	}
+	// Go from the newest operation to the oldest. Choose one if it touches dir, or an entry that a later
+	// chosen operation touches; needed holds those entries. A rename touches two entries.
 	needed := map[entry]bool{}
 	chosen := make([]bool, len(d.pending))
 	for i, o := range slices.Backward(d.pending) {
@@ -130,6 +133,7 @@ func (d *Disk) syncNames(dir *inode) {
 // crashNames persists a random prefix of each entry's pending operations, and discards the
 // rest.
 func (d *Disk) crashNames(rng *rand.Rand) {
+	// lost holds the entries of which an operation was lost. All their later operations are lost too.
 	lost := map[entry]bool{}
 	for _, o := range d.pending {
 		rename := o.kind == opRename
@@ -161,6 +165,7 @@ func (d *Disk) unlink(n *inode) {
 	d.release(n)
 }
 
+// release frees a file's space if it is neither linked nor open.
 func (d *Disk) release(n *inode) {
 	if n.links == 0 && n.handles == 0 {
 		d.used -= int64(len(n.data))

@@ -91,17 +91,17 @@ type Disk struct {
 	maxOpen  int // 0 means no limit
 
 	crashed bool
-	fuse    int64 // calls until the power cut, or -1
-	tear    uint64
-	faults  [Faults]countdown
+	fuse    int64             // calls until the power cut that SetFuse has scheduled, or -1
+	tear    uint64            // random; selects how much of the interrupted call takes effect
+	faults  [Faults]countdown // the scheduled faults, by kind
 
 	readOnly bool // see SetReadOnly
 	noFiles  bool // see SetNoFiles
 
-	hits  [Faults]int64
-	drops int64 // failed syncs that evicted pages
+	hits  [Faults]int64 // see Hits
+	drops int64         // failed syncs that evicted pages
 	stats Stats
-	sum   digest.Digest
+	sum   digest.Digest // see Sum
 }
 
 // Operation codes in a disk's digest, in addition to the kinds of dirOp.
@@ -114,10 +114,10 @@ const (
 
 // countdown is a fault that is scheduled for the nth call of its kind.
 type countdown struct {
-	left int64 // 0 if none is set
-	tear uint64
-	drop bool // for a sync: also evict the pages
-	full bool // for a sync: fail for lack of space
+	left int64  // calls until the fault; 0 if none is set
+	tear uint64 // random; selects the part of the write or sync that takes effect
+	drop bool   // for a sync: also evict the pages
+	full bool   // for a sync: fail for lack of space
 }
 
 // Stats counts a disk's operations, including those before restarts.
@@ -296,7 +296,8 @@ func (d *Disk) Mkdir(name string) error {
 	return nil
 }
 
-// List implements vfs.FS.
+// List implements vfs.FS. A missing directory has no entries. Listing needs a descriptor, as does SyncDir, so
+// both fail at the limit of SetMaxOpen.
 func (d *Disk) List(dir string) ([]string, error) {
 	if err := d.call(); err != nil {
 		return nil, err
@@ -333,7 +334,7 @@ func (d *Disk) SyncDir(dir string) error {
 	}
 	d.stats.Syncs++
 	d.sum.Word(sumSyncDir)
-	d.syncNames(n)
+	d.syncNames(n) // makes the directory's pending operations durable
 	return nil
 }
 
@@ -362,7 +363,7 @@ func (d *Disk) SyncFiles(files []vfs.File) error {
 // return only ErrCrashed.
 func (d *Disk) Crash(rng *rand.Rand) *Disk {
 	after := d.next()
-	d.crashNames(rng)
+	d.crashNames(rng) // decides which pending directory operations survive
 	after.root = d.root.afterCrash(rng)
 	after.used = after.root.bytes()
 	return after

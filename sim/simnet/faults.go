@@ -134,6 +134,7 @@ func (n *Net) LoseNextResponse(id ConnID) {
 // Hold delays everything that one end sends from now on until d has passed.
 func (n *Net) Hold(id ConnID, from Side, d time.Duration) {
 	if c := n.conns[id]; c != nil {
+		// Packets keep their order, so none that is sent later is due before lastDue.
 		c.streams[from].lastDue = max(c.streams[from].lastDue, n.k.Now().Add(d))
 		n.held = append(n.held, held{c, from})
 	}
@@ -155,11 +156,11 @@ func (n *Net) Heal() {
 		healthy := p.blocked+p.blackHoles == 0 && p.perKB == 0
 		p.blocked, p.blackHoles, p.extra, p.perKB = 0, 0, 0, 0
 		if !healthy {
-			n.resume(p)
+			n.resume(p) // delivers the packets that were waiting
 		}
 	}
 	for _, h := range n.held {
-		n.expedite(h.c, h.from)
+		n.expedite(h.c, h.from) // delivers the delayed packets soon
 	}
 	n.held = nil
 }

@@ -110,8 +110,8 @@ type Net struct {
 	paths map[[2]Host]*path // by source and destination
 	order []*path           // in order of creation
 	conns map[ConnID]*conn
-	last  ConnID
-	hits  [faults]int64
+	last  ConnID        // the latest id issued
+	hits  [faults]int64 // see Hits
 
 	delivered  int64   // number of packets delivered
 	resetAt    []int64 // numbers of the packets at which ResetAt resets the connection
@@ -122,11 +122,11 @@ type Net struct {
 
 // host is a machine. It rejects connections to ports without a listener.
 type host struct {
-	peers     [ports]Peer
-	on        bool    // powered on
-	rejecting int     // number of active faults that make it reject connections
-	conns     []*conn // connections with an end here, oldest first; some may have ended
-	prune     int     // length of conns at which ended connections are removed
+	peers     [ports]Peer // the listeners, by port
+	on        bool        // powered on
+	rejecting int         // number of active faults that make it reject connections
+	conns     []*conn     // connections with an end here, oldest first; some may have ended
+	prune     int         // length of conns at which ended connections are removed
 }
 
 // path is the one-way link from one host to another.
@@ -137,10 +137,11 @@ type path struct {
 	extra      time.Duration // added to every delay
 	perKB      time.Duration // transmission time of 1,000 bytes
 	conns      []*conn       // connections that use it, oldest first; some may have ended
-	prune      int
+	prune      int           // as in host
 	dials      [ports]uint64 // connection attempts so far; keys each connection's random stream
 }
 
+// open reports whether the link is unblocked and its destination has power.
 func (p *path) open() bool { return p.blocked == 0 && p.to.on }
 
 // passes reports whether a packet can be delivered now.
@@ -152,13 +153,14 @@ func (p *path) passes(q *packet) bool {
 // MTU minus the headers.
 const smallPacket = 1220
 
+// conn is a connection. Its arrays are indexed by Side, and a stream starts at its side.
 type conn struct {
 	id       ConnID
 	hosts    [2]*host
 	port     Port
 	peers    [2]Peer // nil once the end is closed
 	streams  [2]stream
-	loseNext bool
+	loseNext bool // set by LoseNextResponse
 	ended    bool // removed from Net.conns
 }
 
@@ -168,7 +170,7 @@ type stream struct {
 	rng     *rand.Rand
 	queue   []packet // ordered by due time; those from head on are in flight
 	head    int
-	lastDue clock.Instant
+	lastDue clock.Instant // when the latest packet is due; no later one is due before it
 }
 
 func (w *stream) empty() bool { return w.head == len(w.queue) }
@@ -184,11 +186,12 @@ func (w *stream) pop() packet {
 	return p
 }
 
+// packet is a TCP segment in flight. It is delivered at due, or later if its path is blocked.
 type packet struct {
 	due  clock.Instant
 	kind kind
 	data []byte
-	why  Reason
+	why  Reason // of a fin
 }
 
 type kind uint8
@@ -227,6 +230,8 @@ func (n *Net) PowerOff(at Host) {
 	h.on = false
 }
 
+// closeAll closes a host's listeners and its ends of all connections, and discards what they have in flight.
+// It calls notify for each such end.
 func (n *Net) closeAll(h *host, notify func(*conn, Side)) {
 	for _, c := range h.conns {
 		for side := range c.peers {
@@ -301,11 +306,13 @@ func (n *Net) Send(id ConnID, from Side, p []byte) {
 	if n.Watch != nil {
 		n.Watch.Sent(id, from, p)
 	}
+	// LoseNextResponse was called: this response is lost with the connection.
 	if from == Acceptor && c.loseNext {
 		n.hits[LostResponse]++
 		n.reset(c)
 		return
 	}
+	// Sometimes split the send into up to four segments.
 	rng := c.streams[from].rng
 	if kernel.Percent(rng, n.cfg.SplitPercent) {
 		n.hits[Split]++
@@ -341,14 +348,15 @@ func (n *Net) drop(c *conn, from Side) {
 	c.streams[from].queue, c.streams[from].head = nil, 0
 }
 
-// post queues a packet and schedules its delivery.
+// post queues a packet and schedules its delivery. The packet is due after a random delay but not before its
+// predecessor, plus its transmission time on a link with limited bandwidth.
 func (n *Net) post(c *conn, from Side, p packet) {
 	w := &c.streams[from]
 	delay := kernel.Skewed(w.rng, n.cfg.MinDelay, n.cfg.MaxDelay) + w.path.extra
 	p.due = max(w.lastDue, n.k.Now().Add(delay)).Add(time.Duration(len(p.data)) * w.path.perKB / 1000)
 	w.lastDue = p.due
 	w.queue = append(w.queue, p)
-	n.k.At(p.due, n, kernel.What(from), uint64(c.id))
+	n.k.At(p.due, n, kernel.What(from), uint64(c.id)) // calls Happen
 }
 
 // resume schedules the packets that were waiting for a fault on the path to end.
@@ -383,7 +391,9 @@ func (w *stream) capDue(by clock.Instant) {
 	w.lastDue = min(w.lastDue, by)
 }
 
-// Happen delivers the packets that are due in one direction of one connection.
+// Happen implements kernel.Handler. It delivers the packets that are due in one direction of one connection:
+// from is the sending Side, and id the ConnID. A packet that cannot pass stays queued, with all those behind
+// it, until resume schedules another event.
 func (n *Net) Happen(from kernel.What, id uint64) {
 	c := n.conns[ConnID(id)]
 	if c == nil {
@@ -396,8 +406,10 @@ func (n *Net) Happen(from kernel.What, id uint64) {
 	n.forget(c)
 }
 
+// deliver hands a packet to the other end of its connection, unless ResetAt has selected it to be lost.
 func (n *Net) deliver(c *conn, from Side, p packet) {
 	n.delivered++
+	// Record whether a retry after the first such reset could be in this packet; see Followed.
 	if n.firstReset != nil {
 		n.followed = append(n.followed, c != n.firstReset && c.port == n.firstReset.port && c.hosts == n.firstReset.hosts)
 	}
@@ -436,6 +448,7 @@ func (n *Net) deliver(c *conn, from Side, p packet) {
 			to.Received(c.id, p.data)
 			return
 		}
+		// The receiving end is closed. The data is lost, and the sender is told if it is still open.
 		if n.Watch != nil {
 			n.Watch.Lost(c.id, from)
 		}

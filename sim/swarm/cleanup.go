@@ -69,6 +69,7 @@ func (c *Cleanup) fields() []field {
 	}
 }
 
+// drawCleanup draws Cleanup. one picks uniformly from its arguments, so a repeated value is more likely.
 func (c *Config) drawCleanup(seed uint64) {
 	rng := kernel.Stream(seed, "swarm cleanup")
 	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }

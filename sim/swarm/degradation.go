@@ -31,11 +31,13 @@ func (c *Config) drawDegradation(seed uint64) {
 	if c.Search == (Search{}) || rng.IntN(3) != 0 {
 		return
 	}
+	// The last match in a random order wins, which is a uniform choice.
 	for _, i := range rng.Perm(len(abruptFaults)) {
 		if c.Faults[abruptFaults[i]] > 0 {
 			c.Degradation.Kind = int64(i + 1)
 		}
 	}
+	// Demotion is left off in runs that start at the base feature level.
 	if c.Cleanup.Upgrade == 0 {
 		c.Degradation.DemotionMillis = []int64{100, 100, 400}[rng.IntN(3)]
 	}

@@ -2,18 +2,22 @@ package fault
 
 import "github.com/pawlbroker/pawl/sim/swarm"
 
-// injectAtCall arms a fault for the file-system call or packet that its plan names.
+// injectAtCall arms a fault for the file-system call or packet that its plan names (plan.Fault.Call, counted
+// from 1). Disk faults hit the target's first disk. The random number passed to the disk selects how much of
+// an interrupted write or failed sync takes effect.
 func injectAtCall(f *occurrence) {
 	switch p, disk := f.planned(), f.m.Disk; p.Kind {
 	case swarm.Power:
+		// SetFuse schedules a power cut, and counts calls from 0. CrashVariant keys the random choice of the
+		// unsynced data that survives, so each pair of call and occurrence number gets its own.
 		disk.SetFuse(p.Call-1, f.rng.Uint64())
 		f.m.CrashVariant = uint64(p.Call)<<16 + p.N
 	case swarm.SyncError:
-		disk.FailSync(p.Call, f.rng.Uint64(), f.rng.IntN(2) == 0)
+		disk.FailSync(p.Call, f.rng.Uint64(), f.rng.IntN(2) == 0) // half the time the cache drops the data too
 	case swarm.SyncFull:
 		disk.FillSync(p.Call, f.rng.Uint64())
 	case swarm.DiskFull:
-		f.m.DiskWasFull = true
+		f.m.DiskWasFull = true // allows the node to stop for lack of space
 		disk.FillAt(p.Call)
 	case swarm.ReadError:
 		disk.FailRead(p.Call)

@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// frozenPPM is the drift of a clock that stands still.
+// frozenPPM is the drift, in parts per million, of a clock that stands still.
 const frozenPPM = -1_000_000
 
 func stepWallClock(f *occurrence) {
@@ -19,6 +19,7 @@ func stepWallClock(f *occurrence) {
 	f.c.Clocks.Step(f.m, f.rng.Int64N(2*hourMillis)-hourMillis)
 }
 
+// drift changes the rate of the target's monotonic clock, within the bound that leases tolerate.
 func drift(f *occurrence) {
 	f.count()
 	f.m.SetDrift(f.rng.Int64N(2*cluster.MaxDriftPPM+1) - cluster.MaxDriftPPM)

@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// anyConnection draws one of the connections to a port of the target.
+// anyConnection draws one of the connections to a port of the target. ClientPort includes the SASL listener.
 func anyConnection(f *occurrence, port simnet.Port) (simnet.ConnID, bool) {
 	open := f.c.Net.Open(f.m.Host(), port)
 	if port == simnet.ClientPort {
@@ -21,6 +21,8 @@ func anyConnection(f *occurrence, port simnet.Port) (simnet.ConnID, bool) {
 	return open[f.rng.IntN(len(open))], true
 }
 
+// resetClientConnection does not call f.count, because the network counts resets itself. The same holds for
+// loseResponse.
 func resetClientConnection(f *occurrence) {
 	if conn, ok := anyConnection(f, simnet.ClientPort); ok {
 		f.c.Net.Reset(conn)

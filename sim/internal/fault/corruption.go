@@ -11,13 +11,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// corrupt destroys durable bytes of a random file.
+// corrupt implements BitRot, BadSector, LostWrite and StrayWrite. It destroys durable bytes at a random
+// position of a random file, or does nothing if that position turns out to be unsuitable.
 func corrupt(f *occurrence) {
 	disk, rng, files := f.disk(), f.rng, f.disk().Files()
 	if len(files) == 0 {
 		return
 	}
 	file := files[rng.IntN(len(files))]
+	// Prefer the clean-shutdown marker half the time. It exists only between two processes, and would
+	// otherwise rarely be hit.
 	if i := slices.IndexFunc(files, func(f simdisk.FileInfo) bool { return f.Name == "clean" }); i >= 0 && rng.IntN(2) == 0 {
 		file = files[i] // the clean-shutdown marker exists only between two processes
 	}
@@ -25,8 +28,9 @@ func corrupt(f *occurrence) {
 		return
 	}
 	pos := rng.Int64N(file.Synced)
-	// Corruption in the last synced group of a journal looks like a torn write, so the node silently
-	// drops the group. Inject it only if other nodes can restore the data.
+	// Corruption in the last synced commit group of a journal, which no later sync has followed, looks like a
+	// torn write, so the node silently drops the group. Inject it only if the cluster must restore the data
+	// from other nodes.
 	lastGroup := strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos)
 	if lastGroup && !(f.c.HealsFiles() && f.tolerated()) {
 		return
@@ -49,6 +53,8 @@ func corrupt(f *occurrence) {
 	if !done {
 		return
 	}
+	// Tell the checkers that corruption is now to be expected. The disk counts changed bytes itself. It
+	// counts a broken sector only when a read fails, so breaking one is counted here.
 	f.m.Corrupted, f.c.Check.Rotten = true, true
 	if kind == swarm.BadSector {
 		f.count()

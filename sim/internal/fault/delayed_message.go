@@ -18,18 +18,21 @@ const messageDelayed = "net: message late"
 // that rare types are delayed as often as common ones.
 type messageDelayer struct {
 	c      *cluster.Cluster
-	types  []int         // seen so far
+	types  []int         // the values of messageType seen so far
 	target int           // the type whose next message is delayed
-	delay  time.Duration // 0 if none is
+	delay  time.Duration // 0 if no message is to be delayed
 	side   simnet.Side   // selects the request or its response
 }
 
+// delayMessage implements swarm.Late. It only selects a message type; beforeSend applies the delay.
 func delayMessage(f *occurrence) {
 	if d, delay := &f.delayer, f.duration(peerFaultDuration(f)); len(d.types) > 0 {
 		d.target, d.delay, d.side = d.types[f.rng.IntN(len(d.types))], delay, simnet.Side(f.rng.IntN(2))
 	}
 }
 
+// beforeSend is called for every request between nodes. It learns the request's type, and if that is the
+// selected one, delays everything that one end of the connection sends from now on.
 func (d *messageDelayer) beforeSend(conn simnet.ConnID, req kmsg.Request) {
 	t := messageType(req)
 	if !slices.Contains(d.types, t) {
@@ -39,15 +42,17 @@ func (d *messageDelayer) beforeSend(conn simnet.ConnID, req kmsg.Request) {
 		return
 	}
 	if wire.OneWay(req) {
-		d.side = simnet.Dialer
+		d.side = simnet.Dialer // there is no response, so delay the request
 	}
 	d.c.Count(messageDelayed)
+	// Tell the checkers that any node may appear slow for that long.
 	d.c.Disturb(d.delay)
 	d.c.Net.Hold(conn, d.side, d.delay)
 	d.delay = 0
 }
 
-// messageType combines the API key with the Raft message type or the forwarded API key.
+// messageType returns a number that identifies the type of a request. It combines the API key with the type
+// of the first Raft message, or with the API key of a forwarded request.
 func messageType(req kmsg.Request) int {
 	t := int(req.Key()) << 16
 	switch r := req.(type) {
@@ -57,7 +62,7 @@ func messageType(req kmsg.Request) int {
 		}
 	case *kmsg.EnvelopeRequest:
 		if len(r.RequestData) > 1 {
-			t += int(r.RequestData[1])
+			t += int(r.RequestData[1]) // the low byte of the API key
 		}
 	}
 	return t

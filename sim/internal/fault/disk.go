@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// failSync arms an fsync error. The random number selects the sectors that are still written, and half the
+// time the page cache drops the others.
 func failSync(f *occurrence) {
 	f.disk().FailSync(1+f.rng.Int64N(4), f.rng.Uint64(), f.rng.IntN(2) == 0)
 }
@@ -21,14 +23,16 @@ func failWrite(f *occurrence) { f.disk().FailWrite(1+f.rng.Int64N(10), f.rng.Uin
 
 func failDirectoryCall(f *occurrence) { f.disk().FailName(1 + f.rng.Int64N(4)) }
 
+// fillDisk leaves the disk less than 4,000 free bytes for a while. In a run with a disk reserve, it leaves
+// the reserve free as well half the time.
 func fillDisk(f *occurrence) {
 	free, d := f.rng.Int64N(4000), kernel.Between(f.rng, 50*time.Millisecond, 600*time.Millisecond)
 	if reserve := f.c.Config.Cleanup.ReserveBytes; reserve > 0 && f.rng.IntN(2) == 0 {
 		free, d = free+reserve, 6*d // writes reach the reserve, and the node has time to react
 	}
-	f.m.DiskWasFull = true
+	f.m.DiskWasFull = true // allows the node to stop for lack of space
 	f.disk().SetCapacity(f.disk().Used() + free)
-	f.undoAt(f.until(d), func() { f.disk().SetCapacity(-1) })
+	f.undoAt(f.until(d), func() { f.disk().SetCapacity(-1) }) // -1 is unlimited
 }
 
 func remountReadOnly(f *occurrence) {

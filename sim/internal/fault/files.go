@@ -22,13 +22,15 @@ import (
 // outlast a broker session, so that the others recover without that node.
 const maxStagger = 6 * time.Second
 
-// tolerated reports whether the cluster promises to survive damage to the target's files.
+// tolerated reports whether the cluster promises to survive damage to the target's files. It does if no node
+// is being kept down, and the target is running at a feature level that can repair a node from its peers.
 func (f *occurrence) tolerated() bool {
 	return !slices.ContainsFunc(f.c.Machines, func(m *cluster.Machine) bool { return m.HeldDown }) &&
 		f.m.Node != nil && f.m.Node.Image().FeatureLevel() >= metadata.LevelRecovery
 }
 
-// rollBack copies a data directory, and later puts the copy or one file of it back.
+// rollBack copies a data directory, and later puts the copy or one file of it back. A single file is drawn
+// from those that have been changed or removed since the copy.
 func rollBack(f *occurrence) {
 	if !f.tolerated() {
 		return
@@ -88,13 +90,15 @@ func damageFile(f *occurrence) {
 			return name + " zeroed from a sector"
 		}
 		data[pos] ^= byte(1 + f.rng.IntN(255))
+		// The checker must know the file, because no checksum covers a batch's base offset.
 		f.c.Check.Changed = append(f.c.Check.Changed, name)
 		return name + " changed"
 	})
 }
 
-// pickFile draws a kind of file and then a suitable file of that kind, or returns "".
-// The many segments would otherwise crowd out the few journals.
+// pickFile draws a kind of file and then a suitable file of that kind, or returns "". A kind is a top-level
+// directory together with an extension. Without kinds, the many segments would crowd out the few journals.
+// Directories, whose contents are nil, are skipped.
 func pickFile(rng *rand.Rand, files simdisk.Contents, suitable func(name string) bool) string {
 	byKind := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -141,5 +145,5 @@ func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
 		c.Kernel.Trace.Say("fault", f.m.Name+": "+what)
 		f.m.ReplaceFiles(f.dir(), files)
 	}
-	c.Disturb(0)
+	c.Disturb(0) // tells the checkers that the cluster was disturbed just now
 }

@@ -14,12 +14,12 @@ type Curve uint8
 const (
 	Linear       Curve = iota
 	Accelerating       // with the cube of time
-	Intermittent       // linear, in a share of the steps that rises from a half to all
+	Intermittent       // like Linear, but 0 in a share of the steps that falls from a half to none
 
 	Curves
 )
 
-// Severity returns the strength of a fault at some progress, both in thousandths.
+// Severity returns the strength of a fault after some share of its duration. Both range from 0 to 1000.
 func (c Curve) Severity(progress int64, rng *rand.Rand) int64 {
 	switch progress = min(max(progress, 0), 1000); {
 	case c == Accelerating:
@@ -30,6 +30,7 @@ func (c Curve) Severity(progress int64, rng *rand.Rand) int64 {
 	return progress
 }
 
+// gradualStep is the interval at which a gradual fault is applied again.
 const gradualStep = 100 * time.Millisecond
 
 // gradualKinds is indexed by swarm.Degradation.Kind.
@@ -47,10 +48,11 @@ var gradualKinds = [...]struct {
 // gradual is a fault that worsens steadily on one machine. It begins after a fifth of the load phase and
 // reaches full severity at its end. It pauses while faults are healed.
 type gradual struct {
-	c         *cluster.Cluster
-	m         *cluster.Machine
-	rng       *rand.Rand
-	curve     Curve
+	c     *cluster.Cluster
+	m     *cluster.Machine
+	rng   *rand.Rand
+	curve Curve
+	// linkDelay is the latency that slowLinks added in the previous step.
 	linkDelay time.Duration
 }
 
@@ -68,20 +70,24 @@ func (g *gradual) step() {
 	if c.FaultsEnded {
 		return
 	}
+	// Map the load phase to the range from -250 to 1000, which passes 0 after a fifth of it.
 	progress := 1250*c.Kernel.Now().Sub(c.LoadStart).Milliseconds()/c.Config.DurationMillis - 250
 	if c.FaultsActive && progress > 0 {
 		kind := gradualKinds[c.Config.Degradation.Kind]
 		c.Count(kind.counter)
-		c.Disturb(gradualStep)
+		c.Disturb(gradualStep) // tells the checkers that nodes may be slow until the next step
 		kind.apply(g, g.curve.Severity(progress, g.rng))
 	}
 	c.Kernel.After(gradualStep, callback(g.step), 0, 0)
 }
 
+// slowDisk adds up to 100 ms to each commit group.
 func (g *gradual) slowDisk(severity int64) {
 	g.m.CommitDelay = time.Duration(severity) * 100 * time.Microsecond
 }
 
+// slowLinks adds up to 60 ms to the links towards the other nodes. Net.Slow is cumulative, so the previous
+// step's latency is subtracted first. Net.Slow never goes below zero.
 func (g *gradual) slowLinks(severity int64) {
 	previous := g.linkDelay
 	g.linkDelay = time.Duration(severity) * 60 * time.Microsecond
@@ -93,17 +99,20 @@ func (g *gradual) slowLinks(severity int64) {
 	}
 }
 
+// fillDisk shrinks the free space from 450 kB to nothing, which it reaches at severity 900.
 func (g *gradual) fillDisk(severity int64) {
 	g.m.DiskWasFull = true
 	g.m.Disk.SetCapacity(g.m.Disk.Used() + 500*max(900-severity, 0))
 }
 
+// failReads fails the next read in up to a third of the steps.
 func (g *gradual) failReads(severity int64) {
 	if g.rng.Int64N(3000) < severity {
 		g.m.Disk.FailRead(1)
 	}
 }
 
+// crash kills the process in up to a fifth of the steps.
 func (g *gradual) crash(severity int64) {
 	if g.rng.Int64N(5000) < severity {
 		g.m.Kill()

@@ -15,11 +15,11 @@ const healPollInterval = 10 * time.Millisecond
 // healPeriod is a pause in the faults while the load continues. It lasts until every node
 // serves and the operations begun before it have ended, which must happen in bounded time.
 type healPeriod struct {
-	fault     *occurrence // that began the latest period
-	since     clock.Instant
-	skipped   []swarm.Fault // were due during the period
+	fault     *occurrence   // the fault that began the latest period
+	since     clock.Instant // when the latest period began
+	skipped   []swarm.Fault // the kinds of fault that fell due during the period
 	outage    bool          // the fault's target is taken down afterwards
-	outageDue bool
+	outageDue bool          // the cluster has recovered, and RunOutage has yet to be called
 }
 
 // healForAWhile implements swarm.Respite: it starts a heal period.
@@ -32,6 +32,8 @@ func healForAWhile(f *occurrence) {
 // taken down.
 func healBeforeOutage(f *occurrence) { f.healing.begin(f, true) }
 
+// begin undoes all faults, starts the operator's repairs, and schedules the first check for recovery. In a
+// replayed plan the fault has a duration, and the period lasts at least that long.
 func (h *healPeriod) begin(f *occurrence, outage bool) {
 	f.heal()
 	f.StartRepairs()
@@ -39,14 +41,16 @@ func (h *healPeriod) begin(f *occurrence, outage bool) {
 	f.c.Kernel.After(max(healPollInterval, f.planned().For), h, 0, 0)
 }
 
-// Happen implements kernel.Handler. It ends the period once the cluster has recovered.
+// Happen implements kernel.Handler. It polls until the cluster has recovered, and then ends the period or
+// marks its outage as due.
 func (h *healPeriod) Happen(kernel.What, uint64) {
 	f, c := h.fault, h.fault.c
 	serving := len(c.Machines) == 1 && c.Machines[0].Serving() || c.AllServing()
 	switch lasted := c.Kernel.Now().Sub(h.since); {
-	case c.FaultsEnded:
+	case c.FaultsEnded: // the load phase is over, so the faults do not resume
+	// Either the faults have destroyed too much for recovery to be required, or it is complete.
 	case c.DataLost() || c.LastCopyCorrupt() || c.AnyDead() || serving && f.clients.CompletedSince(h.since):
-		f.planned().For = lasted
+		f.planned().For = lasted // recorded in the plan for replays
 		if h.outageDue = h.outage; !h.outage {
 			h.end()
 		}

@@ -33,23 +33,23 @@ type Clients interface {
 type Injector struct {
 	// Injected lists the faults so far, as a plan needs them.
 	Injected []plan.Fault
-	// Calls counts, by machine and kind, the calls under load at which a fault could
-	// have been injected. It is valid after Stop.
+	// Calls counts, by machine and kind of fault, the file-system calls or packets under load at which that
+	// fault could have been injected. It is valid after Stop.
 	Calls [][swarm.FaultKinds]int64
 
 	c         *cluster.Cluster
 	clients   Clients
-	drawn     map[swarm.Fault]uint64 // occurrences so far
-	requested []plan.Fault           // by Request, and not injected yet
+	drawn     map[swarm.Fault]uint64 // the number of occurrences of each kind so far
+	requested []plan.Fault           // queued by Request, and not injected yet
 	victim    *cluster.Machine       // the only machine that may lose durable data
-	repairs   []repair
-	heals     int // calls of heal, each of which cancels the repeating faults
+	repairs   []repair               // the pending ends of lasting faults
+	heals     int                    // calls of heal, each of which cancels the repeating faults
 
-	pacer      pacer
-	rolling    rollingRestart
-	delayer    messageDelayer
-	healing    healPeriod
-	technician technician
+	pacer      pacer          // groups disruptive faults into bursts
+	rolling    rollingRestart // the rolling restart in progress
+	delayer    messageDelayer // delays single messages between nodes
+	healing    healPeriod     // the latest pause in the faults
+	technician technician     // the operator who makes manual repairs
 }
 
 // repair undoes a fault at an instant.
@@ -90,8 +90,10 @@ func (in *Injector) Start(p *plan.Plan) {
 		in.victim = c.Machines[1] // the first has the only copy of the metadata
 	}
 	in.Calls = make([][swarm.FaultKinds]int64, len(c.Machines))
-	in.addCalls(-1)
+	in.addCalls(-1) // Stop adds the final counters, which leaves the difference
 	startGradual(c, in.victim)
+	// A decided plan lists every fault. Otherwise each kind recurs at random intervals, and further faults
+	// follow transitions such as elections.
 	if p.Decided {
 		for _, f := range p.Faults {
 			in.after(f.At, func() { in.inject(f) })
@@ -112,8 +114,9 @@ func (in *Injector) Stop() {
 	in.heal()
 }
 
-// Request queues faults, and must be called before every event. Each fault gets an
-// instant of its own, so that a replay of the plan orders it the same way.
+// Request queues faults from outside the plan, and must be called before every event. It schedules the oldest
+// for the next nanosecond, but only if no other event is due by then. Each fault thus gets an instant of its
+// own, so that a replay of the plan orders it the same way.
 func (in *Injector) Request(faults []plan.Fault) {
 	in.requested = append(in.requested, faults...)
 	if k := in.c.Kernel; len(in.requested) > 0 && k.Now()+1 < k.Next() {
@@ -124,11 +127,15 @@ func (in *Injector) Request(faults []plan.Fault) {
 	}
 }
 
+// stream returns the random stream of the nth occurrence of a kind of fault.
 func (in *Injector) stream(kind swarm.Fault, n uint64) *rand.Rand {
 	return in.c.Kernel.Stream("fault", uint64(kind), n)
 }
 
-// schedule draws the time of the next fault of a kind.
+// schedule draws the time of the next fault of a kind, if the run has that kind. When it is due, the fault is
+// injected and the next one scheduled. During a heal period the fault is skipped instead, and the kind is
+// scheduled again when the period ends. A disruptive fault may also be queued by the pacer, which then
+// injects and reschedules it.
 func (in *Injector) schedule(kind swarm.Fault) {
 	every := cluster.Millis(in.c.Config.IntervalMillis(kind))
 	if every == 0 {
@@ -153,7 +160,8 @@ func (in *Injector) injectNext(p plan.Fault) {
 	in.inject(p)
 }
 
-// inject injects one fault, and records it in Injected, the trace and the timeline (Camera).
+// inject injects one fault, and records it in Injected, the trace and the timeline (Camera). The recorded
+// entry has the actual time and target, and the fault's implementation adds the duration.
 func (in *Injector) inject(p plan.Fault) {
 	c, kind := in.c, kindOf(p.Kind)
 	f := &occurrence{Injector: in, index: len(in.Injected), counter: kind.counter, rng: in.stream(p.Kind, p.N)}
@@ -161,6 +169,7 @@ func (in *Injector) inject(p plan.Fault) {
 	f.m = in.target(p, f.rng)
 	p.At = c.Kernel.Now().Sub(c.LoadStart)
 	if !kind.clusterWide {
+		// Record the target, and count the coverage point for its role if it is running.
 		if p.On = int64(f.m.NodeID()); f.m.Node != nil {
 			c.Reached[coveragePoint(p.Kind, roleOf(c, f.m))]++
 		}
@@ -172,10 +181,12 @@ func (in *Injector) inject(p plan.Fault) {
 		injectAtCall(f)
 		return
 	}
+	// Mark the target in the timeline. Link faults mark the ends of their links themselves.
 	if !kind.clusterWide && !p.Kind.OfLinks() && kind.disturbs != noNode {
 		c.Camera.Strikes(f.m.Index)
 	}
 	kind.inject(f)
+	// Tell the checkers which nodes may be unreachable or slow while the fault lasts.
 	switch d := f.planned().For; kind.disturbs {
 	case allNodes:
 		c.Disturb(d)
@@ -184,13 +195,17 @@ func (in *Injector) inject(p plan.Fault) {
 	}
 }
 
-// target draws the machine of a fault, unless the plan names it.
+// target draws the machine of a fault, unless the plan names it. It draws a random machine in every case, so
+// that the fault's later draws are the same in a replay.
 func (in *Injector) target(p plan.Fault, rng *rand.Rand) *cluster.Machine {
 	c := in.c
 	m := c.Machines[rng.IntN(len(c.Machines))]
 	switch {
 	case p.On > 0:
 		return c.Machines[p.On-1]
+	// Faults that destroy data hit only the victim, so that other copies survive. Config.Ruin lifts that
+	// rule, except for wipes, kinds with oneVictim and faults that alter files. A run may also confine
+	// wall-clock steps to the victim.
 	case p.Kind == swarm.Wipe, kindOf(p.Kind).oneVictim, p.Kind.AltersFiles(), p.Kind.Destroys() && c.Config.Ruin == 0, p.Kind == swarm.WallStep && c.Config.Cleanup.OneWrongClock > 0:
 		return in.victim
 	case p.Kind == swarm.ReadError && c.Config.AltersFiles(): // it makes a log count as corrupt

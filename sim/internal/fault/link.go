@@ -38,6 +38,7 @@ func onPeerLink(inject linkFault) func(*occurrence) {
 	}
 }
 
+// onAnyLink chooses a link between nodes two times in three, if there is one, and otherwise a client link.
 func onAnyLink(inject linkFault) func(*occurrence) {
 	return func(f *occurrence) {
 		l := clientLink(f)
@@ -60,6 +61,7 @@ func peerLink(f *occurrence) (link, bool) {
 	if n == 1 {
 		return link{}, false
 	}
+	// An offset from 1 to n-1 selects any machine but the target.
 	return link{f.m.Host(), f.c.Machines[(f.m.Index+1+f.rng.IntN(n-1))%n].Host()}, true
 }
 
@@ -92,6 +94,7 @@ func limitBandwidth(f *occurrence, l link, d time.Duration) {
 		func(from, to simnet.Host) { f.c.Net.Narrow(from, to, -perKB) })
 }
 
+// dropLargePackets simulates a path MTU black hole, which Net.Swallow begins and Net.Spit ends.
 func dropLargePackets(f *occurrence, l link, d time.Duration) {
 	degrade(f, d, "dropping large packets", []link{l}, f.c.Net.Swallow, f.c.Net.Spit)
 }
@@ -100,6 +103,7 @@ func dropLargePackets(f *occurrence, l link, d time.Duration) {
 func flap(f *occurrence, l link, d time.Duration) {
 	until, blocked := f.until(d), false
 	showLinks(f.c, "flapping", []link{l, l.reverse()})
+	// toggle inverts blocked and applies it. Net.Mute blocks one direction, and Net.Unmute undoes that.
 	toggle := func() {
 		change := f.c.Net.Unmute
 		if blocked = !blocked; blocked {

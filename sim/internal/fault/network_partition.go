@@ -28,6 +28,7 @@ func anyLeader(c *cluster.Cluster, rng *rand.Rand) *cluster.Machine {
 // isolate separates the target from the other nodes, and sometimes from the clients, in
 // one or both directions.
 func isolate(f *occurrence) {
+	// The other two of the four values of direction block both directions.
 	const inboundOnly, outboundOnly = 0, 1
 	f.count()
 	d, direction := peerFaultDuration(f), f.rng.IntN(4)
@@ -53,7 +54,8 @@ func isolate(f *occurrence) {
 	block(f, d, links...)
 }
 
-// split divides the nodes in two, and sometimes the clients as well.
+// split divides the nodes into two non-empty sides, and blocks the links between them. Half the time it also
+// puts each shared client host on a random side. A quarter of the splits block only one direction.
 func split(f *occurrence) {
 	d, n := peerFaultDuration(f), len(f.c.Machines)
 	if n == 1 {
@@ -66,6 +68,8 @@ func split(f *occurrence) {
 	}
 	oneWay := f.rng.IntN(4) == 0
 	var links []link
+	// separate adds the links from a host to every node on the other side, and unless oneWay the links back.
+	// A node's index is its host number.
 	separate := func(host simnet.Host, hostSide bool) {
 		for i := range side {
 			if l := (link{host, simnet.Host(i)}); side[i] != hostSide {

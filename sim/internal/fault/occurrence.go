@@ -24,7 +24,8 @@ type occurrence struct {
 // planned returns the fault's entry in the plan.
 func (f *occurrence) planned() *plan.Fault { return &f.Injected[f.index] }
 
-// dir returns the disk of the target that the fault hits.
+// dir returns the index of the target's disk that the fault hits. It draws from a new stream each time, so
+// every call returns the same disk.
 func (f *occurrence) dir() job.Dir {
 	if f.m.DiskCount() == 1 {
 		return 0
@@ -40,10 +41,12 @@ func (f *occurrence) disk() *simdisk.Disk { return f.m.DiskAt(f.dir()) }
 // count the effects that they produce themselves.
 func (f *occurrence) count() { f.c.Count(f.counter) }
 
-// duration returns how long the fault lasts: as drawn, unless the plan says otherwise.
+// duration returns how long the fault lasts: as drawn, unless the plan says otherwise. It records the result
+// in the plan.
 func (f *occurrence) duration(drawn time.Duration) time.Duration {
 	p := f.planned()
 	if limit := cluster.Millis(f.c.Config.Search.MaxFaultMillis); limit > 0 && drawn > limit {
+		// Fold it into the upper half of the allowed range, so that capped durations still vary.
 		drawn = limit - drawn%(limit/2)
 	}
 	p.For = cmp.Or(p.For, drawn)
@@ -57,8 +60,9 @@ func (f *occurrence) until(drawn time.Duration) clock.Instant {
 	return end
 }
 
-// undoAt calls undo at an instant, unless the cluster is healed before. Machine.Heal or
-// simnet.Net.Heal must therefore undo the fault as well.
+// undoAt calls undo at an instant, unless the cluster is healed before. Machine.Heal or simnet.Net.Heal must
+// therefore undo the fault as well. The timer runs whichever of the injector's repairs are due, rather than
+// undo itself, so healing cancels a repair by emptying that list.
 func (f *occurrence) undoAt(at clock.Instant, undo func()) {
 	f.repairs = append(f.repairs, repair{at, undo})
 	f.after(at.Sub(f.c.Kernel.Now()), func() {

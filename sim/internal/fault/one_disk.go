@@ -21,6 +21,8 @@ func init() {
 	}, kind{inject: swapDisk, oneVictim: true})
 }
 
+// loseAccessToDisk implements disk-missing. SetPresence determines what the next process finds: a disk of
+// which only the id can be read (Unusable), or nothing at all (Unidentified).
 func loseAccessToDisk(f *occurrence) {
 	if f.m.DiskCount() == 1 { // in a plan that was shrunk
 		return
@@ -31,11 +33,14 @@ func loseAccessToDisk(f *occurrence) {
 	f.m.Kill()
 }
 
+// swapDisk implements disk-swap. It spares a node that has the last copy of a partition.
 func swapDisk(f *occurrence) {
 	if f.m.DiskCount() == 1 || f.m.HoldsLastCopy() {
 		return
 	}
 	f.count()
+	// A third of the time, leave the last disk out of log.dirs, unless it is the only one that may hold
+	// replicas. The checker counts that as a loss of durable data.
 	if last := job.Dir(f.m.DiskCount() - 1); f.rng.IntN(3) == 0 && !(last == 1 && f.c.MetadataOnly()) {
 		f.m.SetPresence(last, cluster.Unconfigured)
 		f.c.Check.Losses++

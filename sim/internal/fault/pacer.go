@@ -22,16 +22,19 @@ const (
 // cluster that is never available commits nothing that it could lose. Lasting faults
 // still overlap as long as the cluster tolerates them.
 type pacer struct {
-	in      *Injector
-	rng     *rand.Rand
-	due     []swarm.Fault // waiting for a burst
-	left    int64         // faults left in the current burst; those of the aimer can make it negative
-	appends int64         // acknowledged before the latest fault
-	endsAt  clock.Instant // of the faults so far
+	in  *Injector
+	rng *rand.Rand
+	due []swarm.Fault // the kinds of fault that are waiting for a burst
+	// left is the number of faults that the current burst may still inject. Faults that follow a transition
+	// (see aimer) count too, and can make it negative.
+	left    int64
+	appends int64         // the number of appends acknowledged before the latest fault
+	endsAt  clock.Instant // when the last of the faults so far ends
 }
 
 func (p *pacer) enabled() bool { return p.in.c.Config.Search.Burst > 0 }
 
+// start initializes the pacer, and starts its timer if the run is paced.
 func (p *pacer) start(in *Injector) {
 	if *p = (pacer{in: in, rng: in.c.Kernel.Stream("pacer"), endsAt: in.c.Kernel.Now()}); p.enabled() {
 		p.tick()
@@ -48,8 +51,9 @@ func (p *pacer) hold(kind swarm.Fault) bool {
 	return true
 }
 
-// tick starts a new burst once the clients have made progress or recoveryTime has passed, and injects
-// one queued fault if a burst is in progress.
+// tick starts a new burst once the previous one is used up and either the clients have made progress or
+// recoveryTime has passed. It injects one queued fault if a burst is in progress, and schedules the next
+// occurrence of that kind. It repeats at random intervals until the faults have ended.
 func (p *pacer) tick() {
 	c := p.in.c
 	if c.FaultsEnded {
@@ -74,5 +78,6 @@ func (p *pacer) inject(f plan.Fault) {
 	in.injectNext(f)
 	p.left--
 	p.appends = in.clients.Appends()
+	// The last entry of Injected is the new fault, and For is the duration that it has drawn.
 	p.endsAt = max(p.endsAt, in.c.Kernel.Now().Add(in.Injected[len(in.Injected)-1].For))
 }

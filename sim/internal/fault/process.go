@@ -9,6 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// kill kills the target's process. The machine starts another by itself, but not before the duration that the
+// plan gives, if any.
 func kill(f *occurrence) {
 	f.m.MinDowntime = f.planned().For
 	f.m.Kill()
@@ -39,6 +41,7 @@ func cutPower(f *occurrence) {
 	if f.rng.IntN(4) == 0 {
 		f.m.PowerOff()
 	} else {
+		// SetFuse schedules the power cut. Its second argument selects how much of a write survives.
 		f.disk().SetFuse(f.rng.Int64N(40), f.rng.Uint64())
 	}
 }
@@ -55,7 +58,7 @@ func restart(f *occurrence) { f.m.Shutdown() }
 // rollingRestart is the state of the one rolling restart that can be in progress.
 type rollingRestart struct {
 	active bool
-	next   int    // machine
+	next   int    // the index of the next machine to restart
 	stream uint64 // identifies its random streams
 }
 
@@ -71,6 +74,7 @@ func restartRolling(f *occurrence) {
 // back.
 func restartNext(in *Injector) {
 	r := &in.rolling
+	// The rolling restart ends after the last machine, or when healing has cleared active.
 	if r.active = r.active && r.next < len(in.c.Machines); !r.active {
 		return
 	}
@@ -87,6 +91,7 @@ func pause(f *occurrence) { pauseFor(f, kernel.Skewed(f.rng, time.Millisecond, 3
 // pauseLong pauses a process for longer than any session timeout. In a run that caps the duration of
 // faults, it outlasts only the shorter timeouts.
 func pauseLong(f *occurrence) {
+	// A duration in the plan overrides the one passed to pauseFor, and is not capped.
 	if p := f.planned(); p.For == 0 && f.c.Config.Search.MaxFaultMillis > 0 {
 		p.For = kernel.Between(f.rng, 1500*time.Millisecond, 3500*time.Millisecond)
 	}

@@ -18,19 +18,21 @@ const repairInterval = time.Second
 type technician struct {
 	c       *cluster.Cluster
 	clients Clients
-	started bool
+	started bool // the timer of the periodic repairs is running
 	// verified is set once the run has checked that the cluster repairs corruption by itself. Until
 	// then, disks are not replaced in a cluster that is able to do so.
 	verified bool
 }
 
-// ReplaceDisks lets the operator replace corrupted disks that the cluster has repaired.
+// ReplaceDisks lets the operator replace corrupted disks from now on, even in a cluster that repairs its
+// files by itself. It is called once the run has waited for those repairs.
 func (in *Injector) ReplaceDisks() {
 	in.technician.verified = true
 	in.technician.repair()
 }
 
-// StartRepairs makes the repairs that need an operator, now and from now on.
+// StartRepairs makes the repairs that need an operator: now, and then every repairInterval while faults are
+// off.
 func (in *Injector) StartRepairs() {
 	t := &in.technician
 	if t.repair(); !t.started {
@@ -47,6 +49,7 @@ func (t *technician) Happen(kernel.What, uint64) {
 	t.c.Kernel.After(repairInterval, t, 0, 0)
 }
 
+// repair replaces disks and restarts nodes as needed, and then has the workloads make their own repairs.
 func (t *technician) repair() {
 	c := t.c
 	if c.Ended() {
@@ -56,10 +59,13 @@ func (t *technician) repair() {
 	anyDown := slices.ContainsFunc(c.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
 	for _, m := range c.Machines {
 		switch {
-		case m.Stopping:
+		case m.Stopping: // let the shutdown finish
+		// Replace a corrupted disk unless the cluster has yet to show that it repairs the files itself. Other
+		// nodes must have all of its data, and none may be kept down.
 		case m.Corrupted && (t.verified || !c.HealsFiles()) && len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy() && !anyDown:
 			c.Count(cluster.DiskReplaced)
 			m.ReplaceDisk()
+		// The disk is intact, so the log is offline because of a transient read error.
 		case m.Node != nil && !m.Corrupted && t.needsRestart(m):
 			c.Count("started again after a read error")
 			m.Kill()
@@ -68,7 +74,9 @@ func (t *technician) repair() {
 	t.clients.Repair()
 }
 
-// needsRestart reports whether a node has an offline log with no other in-sync replica.
+// needsRestart reports whether a node has an offline log (Damage is set) with no other in-sync replica. It
+// ignores topics with unclean elections on a node whose files were altered, because the workload elects
+// another replica for those.
 func (t *technician) needsRestart(m *cluster.Machine) bool {
 	other := func(n metadata.NodeID) bool { return n != m.NodeID() }
 	return slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool {

@@ -14,21 +14,24 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// maxAimed is the number of aimed faults by which a burst may be extended.
+// maxAimed is the number of aimed faults by which a burst of the pacer may be extended.
 const maxAimed = 2
 
-// aimer injects a fault into a node just after its role has changed. That often causes the
-// next transition, which gives quick successive elections.
+// aimer injects a fault into a node just after a transition: the node has become the controller or a
+// partition's leader, or a partition that it leads has changed replicas or ISR. Such an aimed fault often
+// causes the next transition, which gives quick successive elections.
 type aimer struct {
 	cluster.NopObserver
 	in      *Injector
 	rng     *rand.Rand
-	kinds   []swarm.Fault  // those of the run that take a node out at once
+	kinds   []swarm.Fault  // the run's kinds of fault that take a node out at once
 	image   metadata.Image // the newest seen
 	term    quorum.Term    // of the latest controller
 	pending bool           // a fault is scheduled
 }
 
+// aimAtTransitions attaches an aimer to the cluster, if the run enables aiming and has a suitable kind of
+// fault.
 func aimAtTransitions(in *Injector) {
 	c := in.c
 	kinds := slices.DeleteFunc(
@@ -44,7 +47,7 @@ func aimAtTransitions(in *Injector) {
 	c.Observers = append(c.Observers, a)
 }
 
-// Stepped implements cluster.Observer.
+// Stepped implements cluster.Observer. It detects a new controller by its higher term.
 func (a *aimer) Stepped(m *cluster.Machine, _ broker.Event) {
 	if q := m.Node.Quorum(); q != nil && q.Leading() && q.Leader().Term > a.term {
 		a.term = q.Leader().Term
@@ -52,7 +55,8 @@ func (a *aimer) Stepped(m *cluster.Machine, _ broker.Event) {
 	}
 }
 
-// ImageChanged implements cluster.Observer.
+// ImageChanged implements cluster.Observer. It compares the newest metadata of any node with what it saw
+// last, and aims at one of the changes.
 func (a *aimer) ImageChanged(*cluster.Machine) {
 	before := a.image
 	if a.image = a.in.c.Check.Newest(); a.image.Offset() == before.Offset() || !a.in.c.FaultsActive {
@@ -87,13 +91,16 @@ func transitions(before, after metadata.Image) (all []transition) {
 	return all
 }
 
-// aim schedules, with the probability Search.AimPercent, a fault for the node of a transition.
+// aim schedules, with the probability Search.AimPercent, a fault for the node of a transition. It does
+// nothing while another aimed fault is scheduled, faults are off, or the current burst is already extended by
+// maxAimed.
 func (a *aimer) aim(t transition) {
 	c, pacer := a.in.c, &a.in.pacer
 	if a.pending || !c.FaultsActive || pacer.enabled() && pacer.left <= -maxAimed || !kernel.Percent(a.rng, int(c.Config.Search.AimPercent)) {
 		return
 	}
 	f := plan.Fault{Kind: a.kinds[a.rng.IntN(len(a.kinds))], On: int64(t.node)}
+	// Give half of the faults a set duration. Restarts and sync errors have none.
 	if f.Kind != swarm.Restart && f.Kind != swarm.SyncError && a.rng.IntN(2) == 0 {
 		f.For = kernel.Between(a.rng, 600*time.Millisecond, 2*time.Second) // long enough for a failover
 	}

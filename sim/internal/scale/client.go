@@ -32,12 +32,13 @@ type client struct {
 	byName     map[history.Partition]*partitionState
 }
 
+// partitionState is what the client knows of a partition.
 type partitionState struct {
 	history.Partition
-	leader  int          // index of the machine, or negative
-	acked   int32        // records, each in a batch of its own
-	pending record.Batch // sent and not acknowledged
-	done    bool         // in the current operation
+	leader  int          // the index of the leader's machine, or negative
+	acked   int32        // acknowledged records, each in a batch of its own
+	pending record.Batch // sent and not acknowledged; a retry sends it again
+	done    bool         // the current exchange has succeeded for this partition
 }
 
 func newClient(c *cluster.Cluster) *client {
@@ -47,9 +48,9 @@ func newClient(c *cluster.Cluster) *client {
 	}
 	violate := func(what string) { c.Check.Violate("protocol conformance", "%s", what) }
 	conns := kafka.NewCluster(c.Kernel, c.Net, 0, simnet.Host(len(hosts)), hosts, requestTimeout, violate)
-	conns.Unchecked() // those checks assume one topic per request
-	conns.FailFast()
-	// The last versions that name topics.
+	conns.Unchecked() // the default checks of responses assume one topic per request
+	conns.FailFast()  // a request to a killed node fails at once
+	// Fix the API versions. Produce and Fetch 12 are the last that identify topics by name.
 	conns.Require(kmsg.Produce, 12, 12)
 	conns.Require(kmsg.Fetch, 12, 12)
 	conns.Require(kmsg.Metadata, 12, 12)
@@ -57,7 +58,8 @@ func newClient(c *cluster.Cluster) *client {
 	return &client{cluster: c, conns: conns, byName: map[history.Partition]*partitionState{}}
 }
 
-// ask sends a request to a running broker that does not vote.
+// ask sends a request to the first broker that does not vote, and waits for the response. That broker's index
+// equals the number of voters.
 func (c *client) ask(req kmsg.Request) (resp kmsg.Response, err error) {
 	done, err := false, kafka.ErrNoAnswer
 	c.conns.AskNode(voters, req, func(r kmsg.Response, e error) { resp, err, done = r, e, true })
@@ -110,19 +112,22 @@ func (c *client) refresh() error {
 	return nil
 }
 
-// exchange sends requests of up to perRequest partitions to their leaders, one at a time to
-// each, until handle has marked every partition as done.
+// exchange sends requests of up to perRequest partitions to their leaders, one at a time to each. build makes
+// a request, and handle must set done for each partition that succeeded. The other partitions are tried again
+// after a metadata refresh, up to maxAttempts times.
 func (c *client) exchange(parts []*partitionState, perRequest int, build func([]*partitionState) kmsg.Request, handle func(kmsg.Response)) error {
 	for _, p := range parts {
 		p.done = false
 	}
 	for range maxAttempts {
+		// queues holds the partitions yet to be sent, by leader. busy counts the requests in flight.
 		queues, busy := make([][]*partitionState, len(c.cluster.Machines)), 0
 		for _, p := range parts {
 			if p.leader >= 0 {
 				queues[p.leader] = append(queues[p.leader], p)
 			}
 		}
+		// send sends a node its next request, and continues from the response unless that failed.
 		var send func(node int)
 		send = func(node int) {
 			n := min(perRequest, len(queues[node]))
@@ -142,7 +147,8 @@ func (c *client) exchange(parts []*partitionState, perRequest int, build func([]
 		for node := range queues {
 			send(node)
 		}
-		c.cluster.RunUntil(time.Hour, func() bool { return busy == 0 }) // each request times out
+		c.cluster.RunUntil(time.Hour, func() bool { return busy == 0 }) // requests time out long before
+		// Keep only the partitions that have failed.
 		if parts = slices.DeleteFunc(slices.Clone(parts), func(p *partitionState) bool { return p.done }); len(parts) == 0 || c.cluster.Ended() {
 			return nil
 		}
@@ -168,6 +174,7 @@ func (c *client) produce(parts []*partitionState, perRequest int) error {
 	})
 }
 
+// produceRequest builds a request, and a new batch for each partition without a pending one.
 func (c *client) produceRequest(parts []*partitionState) kmsg.Request {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(requestTimeout.Milliseconds()/2)

@@ -50,10 +50,11 @@ type scenario struct {
 	size   Size
 	client *client
 	topics []string
-	down   *cluster.Machine
+	down   *cluster.Machine // the machine that was killed last
 }
 
-// await runs until pending returns "".
+// await runs until pending returns "", and fails after twice HealLimit. It also returns nil if a checker has
+// ended the run, which Run then reports.
 func (s *scenario) await(pending func() string) error {
 	for deadline := s.Kernel.Now().Add(2 * cluster.HealLimit); !s.Ended(); s.RunFor(pollEvery) {
 		if what := pending(); what == "" {
@@ -71,7 +72,7 @@ func (s *scenario) converge() error {
 		if !s.AllServing() {
 			return "a node is fenced or not ready"
 		}
-		return s.Check.Apart()
+		return s.Check.Apart() // "" once they agree
 	})
 }
 
@@ -116,7 +117,8 @@ func (s *scenario) produceSingly() error {
 	return nil
 }
 
-// kill ends a process and waits until all other nodes know that it is in no ISR.
+// kill ends a process and keeps it down. It waits until the broker is fenced, every partition has a leader,
+// and all other nodes have that metadata.
 func (s *scenario) kill(m *cluster.Machine) error {
 	s.down, m.HeldDown = m, true
 	m.Kill()
@@ -185,7 +187,7 @@ func (s *scenario) planDrain() error {
 
 // deleteTopics deletes every topic, and waits until no node has a file of one.
 func (s *scenario) deleteTopics() error {
-	s.Check.Finish()
+	s.Check.Finish() // runs the checks that need the whole run
 	for _, name := range s.topics {
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.TopicNames, req.Topics = []string{name}, []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}
@@ -196,7 +198,7 @@ func (s *scenario) deleteTopics() error {
 	if err := s.converge(); err != nil {
 		return err
 	}
-	s.RunFor(cluster.Millis(s.Config.FreeMillis))
+	s.RunFor(cluster.Millis(s.Config.FreeMillis)) // log.segment.delete.delay.ms
 	return s.await(func() string {
 		for _, m := range s.Machines {
 			if obsolete := observer.ObsoleteFile(s.Cluster, m); obsolete != "" {

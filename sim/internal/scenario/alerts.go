@@ -9,8 +9,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// notifierOutage stops the node that sends alerts. Another must report that exactly once,
-// without an alert for each consequence, and resolve it when the node is back.
+// notifierOutage stops the notifier, the node that is elected to send alerts. Another node must report that
+// exactly once, without an alert for each consequence, and resolve it when the node is back.
 func notifierOutage(e *env) {
 	const check = "a node's outage is one alert"
 	// Run in a quarter of the runs whose cluster is healthy and keeps its quorum without one node.
@@ -18,6 +18,7 @@ func notifierOutage(e *env) {
 		e.Check.Newest().FeatureLevel() < metadata.LevelOperations || !kernel.Percent(e.Kernel.Stream("notifier outage"), 25) {
 		return
 	}
+	// await reports a violation if done does not come true in time, and returns whether to continue.
 	await := func(what string, done func() bool) bool {
 		if !e.RunUntil(cluster.HealLimit, done) && !e.Ended() && !e.LivenessWaived() {
 			e.Check.Violate(check, "%s", what)
@@ -28,6 +29,7 @@ func notifierOutage(e *env) {
 		return
 	}
 	m, from := e.Machine(metadata.NodeID(e.Machines[0].Monitor.Status.Notifier)), len(e.Notifications)
+	// sent counts the webhook's notifications since the outage began that are about m or about no node.
 	sent := func(kind health.Kind, state health.State) (count int) {
 		for _, n := range e.Notifications[from:] {
 			if n.Kind == kind && n.State == state && (n.Node == nil || *n.Node == int32(m.NodeID())) {
@@ -37,7 +39,7 @@ func notifierOutage(e *env) {
 		return count
 	}
 	e.Count("notifier stopped")
-	m.HeldDown = true
+	m.HeldDown = true // no new process starts until Release
 	m.Shutdown()
 	fired := await("no alert about "+m.Name, func() bool { return m.Node == nil && sent(health.NodeFenced, health.Firing) > 0 })
 	if n := sent(health.VoterSilent, health.Firing); fired && n > 0 {
@@ -53,8 +55,8 @@ func notifierOutage(e *env) {
 	}
 }
 
-// alertsQuiet reports whether the nodes agree on a notifier, and no alert about an outage is
-// open or undelivered.
+// alertsQuiet reports whether all nodes run and agree on a notifier, no alert about an outage is open, and no
+// notification is undelivered. Machine.Monitor is the latest output of a node's health monitor.
 func alertsQuiet(e *env) bool {
 	open := func(a health.Alert) bool {
 		return a.State != health.Resolved && (a.Kind == health.NoController || a.Kind == health.NodeFenced || a.Kind == health.VoterSilent)

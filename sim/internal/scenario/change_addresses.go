@@ -9,13 +9,14 @@ import (
 // could still be running.
 func changeAddresses(e *env) {
 	rng := e.Kernel.Stream("change addresses")
+	// Run in an eighth of the runs that have a healthy cluster and no operator clients.
 	if len(e.Machines) == 1 || rng.IntN(8) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() || !e.AllServing() {
 		return
 	}
 	e.Count("all addresses changed")
 	for _, m := range e.Machines {
 		takeDown(e, m, killed)
-		m.Moves++
+		m.Moves++ // gives the machine another peer port
 	}
 	for _, i := range rng.Perm(len(e.Machines)) {
 		e.Machines[i].Release()
@@ -24,6 +25,7 @@ func changeAddresses(e *env) {
 		e.Stuck = "no controller is elected at the new addresses"
 		return
 	}
+	// The first controller must keep leading until all nodes serve.
 	first := e.Controller()
 	e.RunUntil(cluster.HealLimit, func() bool { return e.Controller() != first || e.AllServing() })
 	if e.Controller() != first && !e.Ended() {

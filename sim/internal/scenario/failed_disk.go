@@ -20,11 +20,15 @@ func failedDisk(e *env) {
 	if e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() || e.HasOperators() || e.Check.Newest().FeatureLevel() < metadata.LevelLogDirs {
 		return
 	}
+	// The node needs two directories that may hold replicas, and must not be short of space. Sample(0)
+	// returns its statistics without the details.
 	dirs := m.Node.Sample(0).Dirs
 	if len(dirs) < 2 || len(dirs) == 2 && e.MetadataOnly() || e.Config.Cleanup.LowSpace == 1 {
 		return
 	}
+	// dir is the disk that will fail. Generation changes if the process ends.
 	dir, process := job.Dir(len(dirs)-1), m.Generation
+	// elsewhere lists the node's intact replicas on other disks. A Glance is the status of one replica.
 	var elsewhere []partition.Glance
 	m.Node.Table().Glances(func(g partition.Glance) {
 		if g.Dir != dir && g.Damage == nil {
@@ -44,7 +48,7 @@ func failedDisk(e *env) {
 	}
 
 	m.DiskAt(dir).SetReadOnly(true)
-	m.HoldDiskRepair = true
+	m.HoldDiskRepair = true // keeps the simulated operator from restarting the node
 	requestMove(e, m, elsewhere[1], dir)
 	state := func(g partition.Glance) *metadata.Partition {
 		p, _ := e.Check.Newest().Partition(g.Log.Topic, g.Log.Partition)
@@ -54,14 +58,17 @@ func failedDisk(e *env) {
 		e.Stuck = "the controller does not learn of a failed disk"
 	}
 	e.RunFor(cluster.SettleTime)
+	// The partition on the failed disk must have a leader, unless that was its only replica.
 	if p := state(moved); !e.Failed() && (p.Leader == metadata.NoNode) != (len(p.Replicas) == 1) {
 		e.Check.Violate("replicas on other nodes take over from a failed disk", "%v", p)
 	}
+	// The same process must still run, with its other replicas open and in sync.
 	for _, g := range elsewhere[1:] {
 		if p := state(g); !e.Failed() && (m.Generation != process || !slices.Contains(p.ISR, m.NodeID()) || !m.Node.Table().IsOpen(g.Log)) {
 			e.Check.Violate("a failed disk affects only its replicas", "%s: %v", m.Name, p)
 		}
 	}
+	// Only a restart brings the directory back.
 	m.HoldDiskRepair = false
 	m.DiskAt(dir).SetReadOnly(false)
 	m.Kill()

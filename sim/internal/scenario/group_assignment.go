@@ -18,7 +18,9 @@ func owned(m *member.Member) []int32 {
 	return partitions
 }
 
-// snapshot lists each member's index, generation, number of partitions and partitions.
+// snapshot encodes the group's state as a flat list, only so that two states can be compared. For each member
+// that has not ended it has the index, the generation (-1 during a rebalance), the number of partitions and
+// the partitions.
 func (g group) snapshot() (state []int32) {
 	for i, m := range g.Members {
 		generation, partitions, settled := m.Assignment()
@@ -35,6 +37,7 @@ func (g group) snapshot() (state []int32) {
 // assignmentProblem says why the members' assignment is not complete, exclusive and
 // balanced, or returns "".
 func (g group) assignmentProblem() string {
+	// owners maps each partition to a member's index. previous is the generation of the preceding member.
 	owners, previous := map[int32]int{}, int32(-1)
 	for i, m := range g.Members {
 		generation, partitions, settled := m.Assignment()
@@ -54,6 +57,9 @@ func (g group) assignmentProblem() string {
 			owners[p] = i
 		}
 	}
+	// existing counts the owned partitions that exist. For balance, compare each member i that owns part of a
+	// topic with each subscriber j that could take it. i may have at most one partition more than j, counted
+	// either over all topics (as the uniform assignor does) or per topic (as range does).
 	existing, balancedOverall, balancedByTopic := 0, true, true
 	for t := range g.Check.Newest().Topics() {
 		shares, problem := g.shares(t, owners)
@@ -73,13 +79,15 @@ func (g group) assignmentProblem() string {
 	switch {
 	case existing < len(owners):
 		return "a member owns partitions that do not exist"
-	case g.Config.MemberKind == workload.ConsumerProtocol && !balancedOverall && !balancedByTopic: // otherwise a client assigns
+	// Balance is required only under KIP-848, because in the other groups a client may assign.
+	case g.Config.MemberKind == workload.ConsumerProtocol && !balancedOverall && !balancedByTopic:
 		return "a member owns two partitions more than another that could take one"
 	}
 	return ""
 }
 
-// shares counts the partitions of a topic by member, with -1 for one that does not subscribe.
+// shares counts the partitions of a topic by member, with -1 for one that does not subscribe. It reports a
+// problem if a partition is owned by such a member, or has no owner although the topic has a subscriber.
 func (g group) shares(t *metadata.Topic, owners map[int32]int) (shares []int, problem string) {
 	shares = make([]int, len(g.Members))
 	for i, m := range g.Members {
@@ -101,8 +109,8 @@ func (g group) shares(t *metadata.Topic, owners map[int32]int) (shares []int, pr
 	return shares, ""
 }
 
-// assignor is the one that most members of a KIP-848 group ask for, or the default. It is
-// "" for other groups.
+// assignor returns the assignor that most members of a KIP-848 group ask for, or the default. It returns ""
+// for other groups.
 func (g group) assignor() string {
 	if g.Config.MemberKind != workload.ConsumerProtocol {
 		return ""
@@ -119,8 +127,9 @@ func (g group) assignor() string {
 	return "uniform"
 }
 
-// checkRangeAssignment checks the result of the range assignor, if the group prefers it.
-// A member must have joined since the preference changed.
+// checkRangeAssignment checks the result of the range assignor, if the group prefers it: in sorted order, the
+// subscribers of a topic own consecutive ranges, and the first ones get the remainder. A member must have
+// joined since the preference changed, so that the assignor has run. It returns false after a violation.
 func (g group) checkRangeAssignment() bool {
 	if g.assignor() != "range" {
 		return true
@@ -129,6 +138,7 @@ func (g group) checkRangeAssignment() bool {
 		subscribers := slices.DeleteFunc(slices.Clone(g.Members), func(m *member.Member) bool { return m.Ended() || !m.Subscription().To(t.Name) })
 		slices.SortStableFunc(subscribers, func(a, b *member.Member) int {
 			if a.Static() != b.Static() { // static members come first
+				// A dynamic member's instance id is empty, so the reverse order puts it last.
 				return cmp.Compare(b.Instance(), a.Instance())
 			}
 			return cmp.Or(cmp.Compare(a.Instance(), b.Instance()), cmp.Compare(a.ID(), b.ID()))
@@ -151,8 +161,8 @@ func (g group) checkRangeAssignment() bool {
 	return true
 }
 
-// sticky reports whether a rebalance must move as few partitions as possible. That holds
-// for the uniform assignor with equal subscriptions.
+// sticky reports whether a rebalance must move as few partitions as possible. That holds for the uniform
+// assignor with equal subscriptions, which the members have if no extra topics were requested.
 func (g group) sticky() bool { return g.TopicsRequested == 0 && g.assignor() == "uniform" }
 
 func (g group) assignmentsExcept(excluded []*member.Member) (assignments [][]int32) {

@@ -17,7 +17,7 @@ import (
 type group struct {
 	*env
 	*workload.Group
-	session time.Duration
+	session time.Duration // the members' session timeout
 	// rebalanceLimit bounds a rebalance in which every member takes part.
 	rebalanceLimit time.Duration
 }
@@ -44,19 +44,23 @@ func groupLifecycle(e *env) {
 	if !g.changeSubscriptions() || !g.shrinkAndGrow() || !g.rejoinOne() {
 		return
 	}
-	// Patterns may be matched again for another ten seconds, which is a valid rebalance.
+	// A group with extra topics may subscribe by regular expression. The coordinator may resolve those again
+	// for another ten seconds, which is a valid rebalance, so the stability checks are skipped.
 	if g.TopicsRequested > 0 || g.staysStable() && g.survivesRestarts() {
 		g.remove()
 	}
 }
 
-// awaitStable waits until the assignment is valid and has not changed for two sessions.
+// awaitStable waits until the assignment is valid, all requested topics exist, and nothing has changed for
+// two session timeouts. A timeout is a violation, unless corruption has hit the last copy of a partition.
 func (g group) awaitStable(limit time.Duration) bool {
 	var last []int32
+	// since is when the members' state or the problem last changed.
 	problem, since, lastImage := "no member has reported", clock.Instant(0), metadata.Offset(0)
 	if g.RunUntil(limit, g.Sampled(func() bool {
 		g.ResumeStalled()
 		now, image := g.snapshot(), g.Check.Newest().Offset()
+		// Validate the assignment again only if the members or the metadata have changed.
 		if changed := !slices.Equal(now, last); changed || image != lastImage {
 			previous := problem
 			if problem = g.assignmentProblem(); changed || problem != previous {
@@ -74,7 +78,9 @@ func (g group) awaitStable(limit time.Duration) bool {
 	return false
 }
 
-// changeSubscriptions adds a topic, and then has a member drop its pattern.
+// changeSubscriptions adds a topic, and then has a member drop the regular expression from its subscription.
+// It applies only to groups with extra topics. ContainsFunc calls DropPattern on each member until one had a
+// pattern; Rejoin and Restart are applied to one member in the same way below.
 func (g group) changeSubscriptions() bool {
 	if g.TopicsRequested == 0 {
 		return true
@@ -83,7 +89,8 @@ func (g group) changeSubscriptions() bool {
 	return g.awaitStable(cluster.HealLimit) && (!slices.ContainsFunc(g.Members, (*member.Member).DropPattern) || g.awaitStable(g.rebalanceLimit))
 }
 
-// shrinkAndGrow has some members leave, and return after the rebalance.
+// shrinkAndGrow has some dynamic members leave, and return after the rebalance. Usually it is one, and in a
+// third of the runs up to half of the group and one more. The first member always stays.
 func (g group) shrinkAndGrow() bool {
 	most := 1
 	if g.Kernel.Stream("some leave").IntN(3) == 0 {
@@ -111,7 +118,9 @@ func (g group) shrinkAndGrow() bool {
 	if !g.awaitStable(g.rebalanceLimit) || !g.checkRangeAssignment() {
 		return false
 	}
-	if len(left) > 1 || !sticky || !g.sticky() { // another assignor may have run in between
+	// Stickiness is checked only for a single member, and only if it was required both with and without that
+	// member. Otherwise another assignor may have run in between.
+	if len(left) > 1 || !sticky || !g.sticky() {
 		return true
 	}
 	return g.checkSticky(before, during) && g.checkSticky(g.assignmentsExcept(left), during)
@@ -126,7 +135,8 @@ func (g group) rejoinOne() bool {
 	return g.awaitStable(g.rebalanceLimit)
 }
 
-// staysStable checks that nothing changes while the coordinator stays the same.
+// staysStable checks that the assignment does not change for two session timeouts. If a coordinator moves
+// meanwhile, it returns false without a violation.
 func (g group) staysStable() bool {
 	before, coordinators := g.snapshot(), g.coordinators()
 	changed := g.RunUntil(2*g.session, g.Sampled(func() bool {
@@ -138,7 +148,8 @@ func (g group) staysStable() bool {
 	return !changed && !g.Ended()
 }
 
-// survivesRestarts checks that restarting a static member or the coordinator causes no rebalance.
+// survivesRestarts checks that restarting a static member or the coordinator causes no rebalance. It tries
+// the former in two thirds of the runs and the latter in one third.
 func (g group) survivesRestarts() bool {
 	rng := g.Kernel.Stream("unmoved")
 	restartStatic := func() bool { return slices.ContainsFunc(g.Members, (*member.Member).Restart) }
@@ -146,7 +157,8 @@ func (g group) survivesRestarts() bool {
 		(rng.IntN(3) > 0 || g.unaffectedBy("a coordinator stops and hands over", g.restartCoordinator))
 }
 
-// restartCoordinator reports whether it restarted the coordinator within a session.
+// restartCoordinator restarts the coordinator's node, if that is known and the quorum survives it. It returns
+// true only if the restart took less than a session timeout, since members may otherwise have expired.
 func (g group) restartCoordinator() bool {
 	node := g.Members[0].Coordinator()
 	if node < 0 || !g.QuorumSurvives(g.Machines[node].NodeID()) {

@@ -29,8 +29,11 @@ func (g group) remove() {
 	if !g.awaitDescription("a stable group", adminLimit, stable) || !g.delete("with members", kerr.NonEmptyGroup.Code) {
 		return
 	}
+	// Offsets can expire within the run only if expiry is checked often, which single nodes never configure.
 	expires := len(g.Machines) > 1 && g.Config.ExpiryMillis <= 1000
-	if expires && g.TopicsRequested == 0 { // otherwise the topic may have no subscriber
+	// The offsets of a subscribed topic must outlive their retention time. With extra topics, the main topic
+	// may have no subscriber.
+	if expires && g.TopicsRequested == 0 {
 		if g.skipTime(2 * g.OffsetsRetention()); !g.awaitDescription("a group with old commits", adminLimit, stable) {
 			return
 		}
@@ -53,10 +56,12 @@ func (g group) remove() {
 		}
 		return
 	}
+	// The offsets must still exist halfway through the retention time, and be gone after it.
 	if g.skipTime(g.OffsetsRetention() / 2); !isEmpty("an empty group within retention", adminLimit) {
 		return
 	}
-	// A new coordinator may count the retention from its load.
+	// A new coordinator may count the retention time from when it loaded the group. So wait until the group
+	// is empty and skip the whole time, and repeat that if a coordinator has moved meanwhile.
 	for before := []int64(nil); !slices.Equal(before, g.coordinators()) && !g.Ended(); {
 		before = g.coordinators()
 		g.describeUntil(leaveLimit, func(got kafka.GroupDescription) bool { return len(got.Members) == 0 })
@@ -82,11 +87,12 @@ func (g group) skipTime(d time.Duration) {
 // description is what the admin APIs must report of a group.
 type description struct {
 	state    string
-	members  map[string]kafka.MemberDescription
-	offsets  map[int32]int64 // a live group may have more
-	assignor string          // "" allows any
+	members  map[string]kafka.MemberDescription // by member id
+	offsets  map[int32]int64                    // committed, by partition; a live group may have more
+	assignor string                             // "" allows any
 }
 
+// stableDescription returns the description that follows from the members' own state.
 func (g group) stableDescription() description {
 	want := description{"Stable", map[string]kafka.MemberDescription{}, map[int32]int64{}, g.assignor()}
 	for _, m := range g.Members {
@@ -103,6 +109,8 @@ func (g group) stableDescription() description {
 	return want
 }
 
+// sameMember compares the assignment (Has) and the member's metadata (Says), which is not reported under the
+// classic protocol.
 func sameMember(got, want kafka.MemberDescription) bool {
 	return slices.Equal(got.Has, want.Has) && (got.Says == "" || got.Says == want.Says)
 }
@@ -112,11 +120,12 @@ func (want description) difference(got kafka.GroupDescription) string {
 	switch dead := want.state == kafka.Dead; {
 	case got.State != want.state:
 		return fmt.Sprintf("state %s, want %s", got.State, want.state)
+	// ListGroups must list the group unless it is dead, and in the right state (As) if it reports one.
 	case got.Listed == dead || !dead && got.As != "" && got.As != want.state:
 		return fmt.Sprintf("ListGroups has it: %t, in state %q, want %s", got.Listed, got.As, want.state)
 	case !maps.EqualFunc(got.Members, want.members, sameMember):
 		return fmt.Sprintf("members %v, want %v", got.Members, want.members)
-	case got.Moving != "":
+	case got.Moving != "": // a KIP-848 member has not reached its target assignment
 		return got.Moving
 	case got.Assignor != "" && want.assignor != "" && got.Assignor != want.assignor:
 		return fmt.Sprintf("assignor %s, want %s", got.Assignor, want.assignor)
@@ -131,6 +140,8 @@ func (want description) difference(got kafka.GroupDescription) string {
 	return ""
 }
 
+// awaitDescription waits until the admin APIs report want. A timeout is a violation, unless corruption has
+// hit the last copy of a partition.
 func (g group) awaitDescription(what string, limit time.Duration, want description) bool {
 	difference := "no response"
 	ok := g.describeUntil(limit, func(got kafka.GroupDescription) bool {
@@ -143,6 +154,8 @@ func (g group) awaitDescription(what string, limit time.Duration, want descripti
 	return ok
 }
 
+// describeUntil describes the group and fetches its offsets until accept returns true, and reports whether
+// that happened within the limit.
 func (g group) describeUntil(limit time.Duration, accept func(kafka.GroupDescription) bool) bool {
 	return g.retry(limit, func(result func(bool)) {
 		g.Shared[0].Inspect(workload.GroupID, cluster.MainTopic, g.MainPartitions(), g.Catalogue, func(got kafka.GroupDescription, ok bool) {
@@ -159,6 +172,7 @@ func (g group) delete(what string, want int16) bool {
 			if responseLost && code == kerr.GroupIDNotFound.Code {
 				code = 0 // an earlier attempt succeeded
 			}
+			// A negative code means that there was no response.
 			got, responseLost = code, responseLost || code < 0
 			result(code == want)
 		})
@@ -169,15 +183,16 @@ func (g group) delete(what string, want int16) bool {
 	return ok
 }
 
-// retry repeats an asynchronous attempt, and reports whether one succeeded within the limit.
+// retry repeats an asynchronous attempt, and reports whether one succeeded within the limit. Each attempt
+// must call result once, and the next begins 50 ms after a failure.
 func (e *env) retry(limit time.Duration, attempt func(result func(ok bool))) bool {
 	done, next := false, e.Kernel.Now()
 	return e.RunUntil(limit, func() bool {
 		if e.Kernel.Now() >= next && !done {
-			next = clock.Never
+			next = clock.Never // no other attempt while this one is in flight
 			attempt(func(ok bool) {
 				done, next = ok, e.Kernel.Now().Add(50*time.Millisecond)
-				e.TickAt(next)
+				e.TickAt(next) // makes RunUntil evaluate the condition then
 			})
 		}
 		return done

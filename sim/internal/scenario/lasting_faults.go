@@ -15,11 +15,11 @@ import (
 
 // The default timeouts, as documented. They are repeated so that a change is noticed.
 const (
-	heartbeatInterval = 100 * time.Millisecond
-	silenceTimeout    = 1200 * time.Millisecond
-	stallTimeout      = 2400 * time.Millisecond
-	confirmTimeout    = 3 * time.Second
-	electionTimeout   = 2 * time.Second // the longest that a voter draws
+	heartbeatInterval = 100 * time.Millisecond  // between a broker's heartbeats
+	silenceTimeout    = 1200 * time.Millisecond // until a silent broker is fenced
+	stallTimeout      = 2400 * time.Millisecond // until a broker treats its disk as hung
+	confirmTimeout    = 3 * time.Second         // pawl.read.confirm.timeout.ms
+	electionTimeout   = 2 * time.Second         // the longest that a voter draws
 )
 
 // conditions is indexed by swarm.Search.Condition minus one. If the cluster is not meant to tolerate a
@@ -50,7 +50,9 @@ func boundedLatency(e *env) {
 	}
 	condition := conditions[e.Config.Search.Condition-1]
 	p := &latencyProbe{env: e, rng: e.Kernel.Stream("latency"), condition: condition.name, healthy: e.NodeIDs(), commits: true}
+	// The first node leads the probe's partition, and is the one that fails.
 	p.rng.Shuffle(len(p.healthy), func(i, j int) { p.healthy[i], p.healthy[j] = p.healthy[j], p.healthy[i] })
+	// Without a client, the condition did not apply.
 	if condition.run(p); p.client == nil {
 		p.condition = conditions[0].name
 		sparseTraffic(p)
@@ -63,6 +65,8 @@ func sparseTraffic(p *latencyProbe) {
 	p.measure(2 * time.Second)
 }
 
+// slowLinks adds latency between all nodes, and raises the latency bound by p.extra. Afterwards it waits for
+// the packets that are still delayed: watching until p.Ended just lets the time pass.
 func slowLinks(p *latencyProbe) {
 	const roundTrip = 600 * time.Millisecond
 	slow := func(d time.Duration) {
@@ -120,6 +124,7 @@ func deposedLeader(p *latencyProbe) {
 			change(controller.Host(), m.Host())
 		}
 		bothWays(p.Net.Mute)
+		// This function runs after the failover. It reads from the former leader before reconnecting it.
 		return func() {
 			p.extra = confirmTimeout
 			p.client.Violate = func(_, format string, args ...any) {
@@ -131,8 +136,10 @@ func deposedLeader(p *latencyProbe) {
 	})
 }
 
-// failOver injects a fault into the first of the replicas, which must be fenced soon after
-// the detection time. Latency must then return to normal.
+// failOver creates the probe's partition on the replicas and injects a fault into its leader, the first of
+// them. The leader must be fenced soon after the detection time, and latency must then return to normal.
+// inject returns the function that ends the fault. failOver does nothing if the cluster cannot spare the
+// node.
 func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Duration, inject func(*cluster.Machine) (end func())) {
 	const slack = 500 * time.Millisecond
 	if len(replicas) < 2 || !p.QuorumSurvives(replicas[0]) {
@@ -144,14 +151,16 @@ func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Durati
 	if m == p.Controller() {
 		limit += 3 * electionTimeout // votes may split
 	}
+	// Offset commits remain possible only if __consumer_offsets can spare a replica.
 	p.healthy, p.commits = without(p.healthy, m.NodeID()), p.Config.Replication > p.Config.MinISR
 	end := inject(m)
-	m.DisturbedUntil = clock.Never
-	p.client.BeginWrite()
+	m.DisturbedUntil = clock.Never // tells the checkers that the node may be unreachable
+	p.client.BeginWrite()          // a produce request is in flight during the failover
 	if !p.watch(limit, func() bool { return p.fenced(m.NodeID()) }) {
 		p.Check.Violate("failover is timely", "with %s, %s is not fenced after %v", p.condition, m.Name, limit)
 	}
 	p.watch(slack, p.Ended)
+	// The first round of operations runs on new connections, and may take longer.
 	p.client.Cluster, p.extra = p.connect(), slack
 	p.operate()
 	p.extra = 0
@@ -164,6 +173,7 @@ func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Durati
 func lostQuorum(p *latencyProbe) {
 	voters := p.Controller().Voters()
 	down := voters[:(len(voters)+1)/2]
+	// Some node must remain, and the feature level must allow reads without a quorum.
 	if len(down) == len(p.Machines) || p.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
 		return
 	}
@@ -174,6 +184,7 @@ func lostQuorum(p *latencyProbe) {
 		how = killed
 	}
 	for _, n := range down {
+		// The node goes down now. Only the returned function, which restores it, is deferred.
 		defer takeDown(p.env, p.Machine(n), how)()
 	}
 	p.commits = false

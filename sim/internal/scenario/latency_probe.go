@@ -14,13 +14,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// latencyProbe is the only client of a cluster, so no later request can hide a missed
-// wake-up. It bounds the time of each operation, retries included.
+// latencyProbe bounds the time of each operation, retries included, while one condition such as a slow disk
+// lasts. It is the only client of the cluster, so no later request can hide a broker's failure to wake a
+// waiting one.
 type latencyProbe struct {
 	*env
 	client    *liveness.Customer // sends the requests and checks the responses; nil before open
 	rng       *rand.Rand
-	condition string
+	condition string // the name of the condition, for messages
 	// healthy lists the nodes that must not be fenced. The first serves metadata.
 	healthy []metadata.NodeID
 	// extra is what the condition may add to the latency of an operation.
@@ -36,7 +37,8 @@ func (p *latencyProbe) connect() *client.Cluster {
 	return (*client.Cluster)(conns)
 }
 
-// open creates a partition on up to three of the nodes, led by the first.
+// open creates a partition on up to three of the nodes, led by the first. It writes and commits once without
+// the latency bound, so that one-time setup is not measured, and then applies the bound to the client.
 func (p *latencyProbe) open(nodes []metadata.NodeID) {
 	p.Count("latency checked with " + p.condition)
 	c := p.newProbe()
@@ -53,9 +55,9 @@ func (p *latencyProbe) open(nodes []metadata.NodeID) {
 	}
 }
 
-// close deletes the topic once the cluster has recovered.
+// close deletes the topic once the cluster has recovered. The latency bound does not apply to that.
 func (p *latencyProbe) close() {
-	p.Disturb(0)
+	p.Disturb(0) // tells the checkers that the nodes were disturbed until now
 	p.AwaitConvergence()
 	if c := p.client; !p.Failed() {
 		c.Cluster, c.Wait, c.Violate = (*client.Cluster)(p.Probe), p.RunUntil, p.Check.Violate
@@ -63,12 +65,13 @@ func (p *latencyProbe) close() {
 	}
 }
 
-// limit allows for the messages and disk jobs of a replicated write. It is below the
-// 500 ms after which a follower would fetch again without a wake-up.
+// limit returns the latency bound, which allows for the messages and disk jobs of a replicated write. Without
+// extra it is below the 500 ms after which a follower would fetch again without a wake-up.
 func (p *latencyProbe) limit() time.Duration {
 	limit := 30*time.Millisecond + time.Duration(10*p.Config.NetMicros+10*p.Config.DiskMicros)*time.Microsecond + p.extra
+	// With a short or no lease, a read at an old feature level waits until its leader is confirmed.
 	if p.Config.Timing.LeaseMillis != 0 && p.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
-		limit += heartbeatInterval // only the next heartbeat can confirm the leader
+		limit += heartbeatInterval // only the next heartbeat can do that
 	}
 	return limit
 }
@@ -80,7 +83,8 @@ func (p *latencyProbe) wait(_ time.Duration, done func() bool) bool {
 	return p.watch(p.limit(), done)
 }
 
-// watch is RunUntil with a check that no healthy node is fenced.
+// watch is RunUntil with a check that no healthy node is fenced. It also keeps the client's metadata requests
+// on a healthy node. With p.Ended as the condition, it just lets the time pass.
 func (p *latencyProbe) watch(limit time.Duration, done func() bool) bool {
 	return p.RunUntil(limit, func() bool {
 		if i := slices.IndexFunc(p.healthy, p.fenced); i >= 0 {
@@ -103,7 +107,8 @@ func (p *latencyProbe) operate() {
 	}
 }
 
-// measure repeats the operations for at least a duration.
+// measure repeats the operations for at least a duration. Each round also checks that an append wakes a
+// waiting fetch. The client reports an operation that exceeds the bound.
 func (p *latencyProbe) measure(d time.Duration) {
 	consumer := p.connect()
 	for end := p.Kernel.Now().Add(d); p.Kernel.Now() < end && !p.Ended(); {

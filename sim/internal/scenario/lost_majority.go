@@ -15,11 +15,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// lostMajority destroys the disks of a majority of the voters, and recovers the quorum on another
-// node. Every partition that was in sync there must be served and replicated again, while the
-// model checks its contents. Others may be lost, so this is the last scenario.
+// lostMajority destroys the disks of a majority of the voters, and recovers the quorum on another node, the
+// survivor. Every partition that was in sync there must be served and replicated again, while the replication
+// checker (the model) verifies its contents. Other partitions may be lost, so this is the last scenario.
 func lostMajority(e *env) {
 	rng := e.Kernel.Stream("lost majority")
+	// Run in a quarter of the runs that have an intact cluster and no operator clients.
 	if len(e.Machines) == 1 || rng.IntN(4) != 0 || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
 		return
 	}
@@ -38,30 +39,36 @@ func lostMajority(e *env) {
 		return
 	}
 	rng.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
+	// Lose at least enough voters that the rest are no majority, and at most all but the survivor.
 	least := (len(voters) + 1) / 2
 	lost = lost[:least+rng.IntN(len(lost)-least+1)]
 
 	held := highWatermarks(survivor)
+	// Half the time the survivor first misses some metadata. Give up if it has missed records too.
 	if rng.IntN(2) == 0 && e.QuorumSurvives(survivor.NodeID()) && !missMetadata(e, survivor) {
 		return
 	}
 	e.Count("a majority of the voters is lost")
 	before := e.Check.Newest()
 	for _, node := range lost {
-		e.Machine(node).HeldDown = true
+		e.Machine(node).HeldDown = true // no new process starts until Release
 		e.Machine(node).ReplaceDisk()
 	}
 	e.Check.QuorumLost()
+	// Sometimes check the health report first. That needs a remaining voter and a running survivor.
 	if len(lost) < len(voters) && !survivor.HeldDown && rng.IntN(2) == 0 {
 		awaitDiagnosis(e, survivor, lost)
 	}
 	takeDown(e, survivor, killed)
+	// Run `pawl recover quorum`. found is what it read from the survivor's disk.
 	found := survivor.RecoverQuorum(rng)
 	if e.Failed() {
 		return
 	}
 	releaseInAnyOrder(e, rng)
 
+	// Wait until the recovered quorum has passed the old metadata offset and has the old voters, and each
+	// partition of which the survivor had all committed records (Complete) is fully replicated again.
 	if pending := pollRecovery(e, func() string {
 		if !e.AllServing() || e.Controller() == nil || e.Check.Newest().Offset() <= before.Offset() {
 			return "a node is fenced or not ready"
@@ -99,16 +106,16 @@ func highWatermarks(m *cluster.Machine) map[storage.LogID]record.Offset {
 	return offsets
 }
 
-// missMetadata makes a node's metadata stale: it keeps the node down while the others elect leaders and
-// issue a new broker epoch. If they also append records that the node lacks, it restarts the node and
-// returns false.
+// missMetadata makes a node's metadata stale: it keeps the node down while the others elect leaders and issue
+// a new broker epoch. It then returns true and leaves the node down. If the others also append records that
+// the node lacks, it restarts the node and returns false.
 func missMetadata(e *env, m *cluster.Machine) bool {
 	held := highWatermarks(m)
 	restore := takeDown(e, m, killed)
 	fenced := func() bool { b, _ := e.Check.Newest().Broker(m.NodeID()); return b.Fenced }
 	e.RunUntil(cluster.HealLimit, fenced)
 	other := e.Machines[(m.Index+1)%len(e.Machines)]
-	other.Kill()
+	other.Kill() // it restarts and registers with a new broker epoch
 	e.RunFor(3 * time.Second)
 	for _, other := range e.Machines {
 		if other.Node != nil && slices.ContainsFunc(other.Node.Table().Status(), func(s partition.Status) bool {

@@ -23,10 +23,10 @@ const failoverLimit = 1500 * time.Millisecond
 type outage int
 
 const (
-	killed outage = iota
-	stopped
-	unreachable
-	outages
+	killed      outage = iota // the process is killed
+	stopped                   // the process shuts down cleanly
+	unreachable               // the process runs, but all its links are blocked
+	outages                   // the number of ways
 )
 
 // takeDown keeps a node down until the returned function is called.
@@ -42,6 +42,7 @@ func takeDown(e *env, m *cluster.Machine, how outage) (restore func()) {
 		return m.Release
 	}
 	eachLink := func(change func(from, to simnet.Host)) {
+		// Hosts are numbered with the nodes first, so this covers all nodes and all clients.
 		for other := range cluster.ClientHost(e.ClientHosts()) {
 			if other != m.Host() {
 				change(m.Host(), other)
@@ -50,7 +51,7 @@ func takeDown(e *env, m *cluster.Machine, how outage) (restore func()) {
 		}
 	}
 	eachLink(e.Net.Mute)
-	m.DisturbedUntil = clock.Never
+	m.DisturbedUntil = clock.Never // tells the checkers that the node may be unreachable
 	return func() {
 		m.DisturbedUntil = e.Kernel.Now()
 		eachLink(e.Net.Unmute)
@@ -62,7 +63,9 @@ func without(nodes []metadata.NodeID, node metadata.NodeID) []metadata.NodeID {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n metadata.NodeID) bool { return n == node })
 }
 
-// oneNodeDown checks that the cluster is fully available while one node is down.
+// oneNodeDown checks that the cluster is fully available while one node is down. One probe client uses a
+// topic from before the outage, and another creates a topic during it. The scenario runs both during the load
+// (swarm.Absence) and after the faults have ended.
 func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	if e.LivenessWaived() || !tolerates(e, m.NodeID()) {
 		return
@@ -87,7 +90,8 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	other.MoveInVain(m.NodeID())
 	other.Close()
 
-	// A member may have to time out both JoinGroup and FindCoordinator on that node.
+	// The workloads' earlier operations must complete too. After the faults, the consumer group must also
+	// reach a valid assignment. A member may have to time out both JoinGroup and FindCoordinator on the node.
 	limit, assignment := cluster.HealLimit+3*cluster.Millis(e.Config.MemberRebalanceMillis), ""
 	if !e.RunUntil(limit, func() bool {
 		if assignment = ""; e.Group != nil && e.FaultsEnded && !e.OffsetsCorrupt() {
@@ -98,6 +102,8 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	}) && !e.LivenessWaived() {
 		e.Check.Violate("operations complete", "while only %s is down: %s; %s", m.Name, e.DescribePending(), assignment)
 	}
+	// After the faults, also unregister the broker once it is fenced. That requires a process that has ended,
+	// and is left out in runs with the lossy topic.
 	if e.FaultsEnded && m.Node == nil && e.Lossy == nil && !e.LivenessWaived() {
 		e.RunUntil(cluster.HealLimit, func() bool { b, ok := e.Check.Newest().Broker(m.NodeID()); return ok && b.Fenced })
 		probe.Unregister(m.NodeID())
@@ -109,8 +115,8 @@ func oneNodeDown(e *env, m *cluster.Machine, rng *rand.Rand) {
 	}
 }
 
-// tolerates reports whether enough voters and in-sync replicas remain without a node, and
-// neither an operator nor a disk replacement is about to change that.
+// tolerates reports whether enough voters and in-sync replicas remain without a node, and neither an operator
+// nor the replacement of a corrupted disk is about to change that.
 func tolerates(e *env, node metadata.NodeID) bool {
 	changing := !e.FaultsEnded && e.HasOperators() || e.AnyCorrupted()
 	if e.Config.Replication <= e.Config.MinISR || changing || !e.AllServing() || !e.QuorumSurvives(node) {
@@ -125,9 +131,9 @@ func tolerates(e *env, node metadata.NodeID) bool {
 	return true
 }
 
-// awaitFailover waits until a node that is down leads nothing. Closed connections reveal
-// an ended process at once. An unreachable node is replaced when its session expires,
-// and a new controller starts that session again.
+// awaitFailover waits until a node that is down is neither the controller nor a partition's leader. Closed
+// connections reveal an ended process at once. An unreachable node is replaced only when its session expires,
+// and if it was the controller, the session timer starts again after the election.
 func awaitFailover(e *env, m *cluster.Machine, how outage) {
 	limit := failoverLimit
 	if how == unreachable {
@@ -164,6 +170,7 @@ func majorityDown(e *env, rng *rand.Rand) {
 	rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
 	how, up := []outage{killed, unreachable}[rng.IntN(2)], e.NodeIDs()
 	var restores []func()
+	// Take down the fewest voters that leave no majority.
 	for _, node := range voters[:(len(voters)+1)/2] {
 		restores, up = append(restores, takeDown(e, e.Machine(node), how)), without(up, node)
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// probeAvailability runs a random subset of the scenarios that use a probe client. Running
-// all of them every time would dominate the cost of a run.
+// probeAvailability runs a random subset of the scenarios that use a probe client (liveness.Customer), which
+// has a topic of its own and checks every response. Running all of them every time would dominate the cost of
+// a run.
 func probeAvailability(e *env) {
 	if e.LivenessWaived() {
 		return
@@ -23,6 +24,7 @@ func probeAvailability(e *env) {
 		e.AwaitConvergence()
 	}
 	rng := e.Kernel.Stream("asked")
+	// m is the node to take down. Half the time it is the controller.
 	m := e.Machines[rng.IntN(len(e.Machines))]
 	if controller := e.Controller(); controller != nil && rng.IntN(2) == 0 {
 		m = controller
@@ -85,10 +87,12 @@ func fillFollowerDisk(e *env, probe *liveness.Customer) {
 	if e.LivenessWaived() || e.Config.Cleanup.ProducerExpiryMillis > 0 {
 		return
 	}
+	// The second node, or the only one, gets no free space.
 	m, until := e.Machines[min(1, len(e.Machines)-1)], e.Kernel.Now().Add(duration)
-	m.DiskWasFull = true
+	m.DiskWasFull = true // allows the node to stop for lack of space
 	m.Disk.SetCapacity(m.Disk.Used())
 	e.Disturb(duration)
+	// The write blocks while the disk is full, so the probe's wait function must lift the limit (-1).
 	probe.Wait = func(limit time.Duration, done func() bool) bool {
 		return e.RunUntil(limit, func() bool {
 			if e.Kernel.Now() >= until {

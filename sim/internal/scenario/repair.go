@@ -15,6 +15,7 @@ import (
 // scatteredCorruption damages every replica of a partition in a different batch, so that none
 // could be copied whole. Each must get its bytes back, without an operator.
 func scatteredCorruption(e *env) {
+	// Only the scrub finds the damage, and the cluster must be intact otherwise.
 	if e.Config.Scrub.BytesPerSecond == 0 || e.Failed() || e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() {
 		return
 	}
@@ -25,6 +26,7 @@ func scatteredCorruption(e *env) {
 	}
 	id := storage.LogID{Topic: topic.ID, Partition: rng.Int32N(topic.Partitions)}
 	state, _ := image.Partition(id.Topic, id.Partition)
+	// Choose among the batches that every replica still has. Each replica needs a batch of its own.
 	start := record.Offset(0)
 	for _, n := range state.Replicas {
 		start = max(start, e.Machine(n).View(id).Start())
@@ -41,6 +43,7 @@ func scatteredCorruption(e *env) {
 		damageBatch(e.Machine(state.Replicas[i]), id, originals[k].BaseOffset(), rng)
 	}
 
+	// incomplete reports whether a replica is down, is still being repaired or differs from the originals.
 	incomplete := func(n metadata.NodeID) bool {
 		m, repairing := e.Machine(n), false
 		if m.Node == nil {
@@ -59,7 +62,7 @@ func scatteredCorruption(e *env) {
 	e.AwaitConvergence()
 }
 
-// storedBatches returns the batches of a log that begin at start or later.
+// storedBatches returns the batches of a log that begin at start or later, or nil if one cannot be read.
 func storedBatches(v storage.View, start record.Offset) (batches []record.Batch) {
 	for offset := start; offset < v.End(); {
 		_, b := storedBatch(v, offset)

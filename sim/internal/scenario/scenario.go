@@ -22,7 +22,7 @@ import (
 // afterFaults lists the scenarios in the order in which they run, once the load has
 // drained and the nodes have converged. Each must leave the cluster healthy.
 var afterFaults = []func(*env){
-	(*env).Verify,
+	(*env).Verify,     // the workloads' own final checks
 	probeAvailability, // while group members own partitions
 	groupLifecycle,
 	reclaimSpace,
@@ -38,7 +38,7 @@ var afterFaults = []func(*env){
 // env is what scenarios act on.
 type env struct {
 	*workload.Set
-	probes int // created so far
+	probes int // the number of probe clients created so far
 }
 
 // Run runs a plan. visit, if not nil, is called before each event under load and may
@@ -48,6 +48,7 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	if !setUp(e) {
 		return
 	}
+	// Two scenarios need a cluster without load, and run before it.
 	boundedLatency(e)
 	if tryIntrusiveSettings(e); e.Failed() {
 		return
@@ -55,6 +56,7 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	if runLoad(e, p, faults, visit); e.Ended() {
 		return
 	}
+	// The faults have ended, but the clients still run, as the unclean elections require. Drain stops them.
 	limit := e.DrainLimit()
 	faults.StartRepairs()
 	uncleanFailover(e)
@@ -62,6 +64,7 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 	if e.Failed() || !e.Drain(limit) {
 		return
 	}
+	// The cluster must first repair corruption by itself. Only then does the operator replace the disks.
 	e.AwaitConvergence()
 	faults.ReplaceDisks()
 	e.AwaitConvergence()
@@ -94,16 +97,19 @@ func setUp(e *env) bool {
 	return true
 }
 
+// runLoad runs the phase with clients and faults for the configured duration.
 func runLoad(e *env, p *plan.Plan, faults *fault.Injector, visit func(clock.Instant) []plan.Fault) {
 	e.Start(p)
 	faults.Start(p)
 	end := e.LoadStart.Add(cluster.Millis(e.Config.DurationMillis))
+	// RunUntil evaluates this before every event, so it also serves to call visit.
 	outageDue := func() bool {
 		if visit != nil {
 			faults.Request(visit(e.Kernel.Next()))
 		}
 		return faults.OutageDue()
 	}
+	// The fault swarm.Absence interrupts the loop, because its scenario cannot run within an event.
 	for e.RunUntil(end.Sub(e.Kernel.Now()), outageDue) {
 		faults.RunOutage(func(m *cluster.Machine, rng *rand.Rand) { oneNodeDown(e, m, rng) })
 	}
@@ -125,7 +131,8 @@ func restartAll(e *env) {
 	e.AwaitConvergence()
 }
 
-// newProbe returns a probe client with a topic and a group of its own.
+// newProbe returns a probe client with a topic and a group of its own. The client sends one request at a time
+// and checks every response.
 func (e *env) newProbe() *liveness.Customer {
 	e.probes++
 	topic := e.NewTopic(fmt.Sprintf("owed.%d", e.probes), 2)

@@ -23,6 +23,7 @@ func silentCorruption(e *env) {
 	}
 	rng := e.Kernel.Stream("silent corruption")
 	m := e.Machines[rng.IntN(len(e.Machines))]
+	// Choose among the node's intact, non-empty replicas of the main topic. A Glance is a replica's status.
 	var logs []partition.Glance
 	table := m.Node.Table()
 	table.Glances(func(g partition.Glance) {
@@ -39,6 +40,7 @@ func silentCorruption(e *env) {
 	if original == nil {
 		return
 	}
+	// before is a copy of the counters.
 	pos, before := region.Pos+rng.Int64N(region.Len), table.Stats
 	if !m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0) {
 		return
@@ -49,6 +51,7 @@ func silentCorruption(e *env) {
 	e.Check.Rotten = true
 
 	found := func() bool { return table.Stats.ScrubCorruptions > before.ScrubCorruptions }
+	// The pass in progress may be past the batch already, so allow for the end of a second one.
 	e.RunUntil(scrubLimit, func() bool { return found() || table.Stats.ScrubPasses >= before.ScrubPasses+2 })
 	switch state, _ := e.Check.Newest().Partition(g.Log.Topic, g.Log.Partition); {
 	case e.Failed():
@@ -60,7 +63,7 @@ func silentCorruption(e *env) {
 				e.Check.Violate("the scrub leaves a sole replica in service", "%s: %v", m.Name, now.Damage)
 			}
 		})
-		m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0)
+		m.DiskAt(g.Dir).FlipBit(region.File.Name(), pos, 0) // restores the bit, since no replica can
 	default:
 		if !e.RunUntil(scrubLimit, e.Sampled(func() bool {
 			_, now := storedBatch(m.View(g.Log), offset)
@@ -74,6 +77,7 @@ func silentCorruption(e *env) {
 
 // storedBatch returns the batch that holds an offset, or no bytes if it cannot be read.
 func storedBatch(v storage.View, offset record.Offset) (storage.Region, []byte) {
+	// With a limit of one byte, Read returns exactly one batch.
 	r, err := v.Read(offset, v.End(), 1)
 	if err != nil || r.Len == 0 {
 		return r, nil

@@ -18,7 +18,7 @@ func uncleanCompactedFailover(e *env) {
 	if !ok || e.LivenessWaived() || e.AnyCorrupted() || e.HasOperators() {
 		return
 	}
-	id := storage.LogID{Topic: topic.ID}
+	id := storage.LogID{Topic: topic.ID} // the topic has one partition, with two replicas
 	state := func() *metadata.Partition {
 		p, _ := e.Check.Newest().Partition(id.Topic, id.Partition)
 		return p
@@ -32,12 +32,14 @@ func uncleanCompactedFailover(e *env) {
 	}
 	end := leader.View(id).End()
 	restoreLagging := takeDown(e, lagging, killed)
-	// The topic's drawn settings may not call for compaction so soon.
+	// Wait until the leader has compacted beyond the end of the lagging replica. Give up if it does not: the
+	// topic's drawn settings may not call for compaction so soon.
 	if !e.RunUntil(compactionLimit, e.Sampled(func() bool { return leader.Serving() && leader.View(id).Compaction().Clean > end })) {
 		restoreLagging()
 		return
 	}
 	e.Count("cleanup: unclean election after compaction")
+	// Bring the lagging node back, and kill the leader before the replica can catch up.
 	restoreLagging()
 	awaitQuorumRecovery(e, lagging)
 	restoreLeader := takeDown(e, leader, killed)

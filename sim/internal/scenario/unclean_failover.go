@@ -13,7 +13,7 @@ import (
 // takes all the other replicas down. The partition must become writable without them. The clients must
 // still be producing.
 func uncleanFailover(e *env) {
-	const index = 0
+	const index = 0 // the partition that is tested
 	if !e.LossyTopics[workload.LossyTopic] || e.Ended() || e.DataLost() || e.HasOperators() {
 		return
 	}
@@ -32,11 +32,12 @@ func uncleanFailover(e *env) {
 	}
 	lagging := without(p.Replicas, p.Leader)[0]
 	others := without(p.Replicas, lagging)
+	// The metadata quorum must survive both outages.
 	if !e.QuorumSurvives(lagging) || !e.QuorumSurvives(others...) {
 		return
 	}
 	e.Count("last replicas in sync gone")
-	e.Lossy.Restrict(index)
+	e.Lossy.Restrict(index) // the topic's client now writes only to this partition
 	restoreLagging := takeDown(e, e.Machine(lagging), killed)
 	if awaitWrites(e, index, "while one replica is down", lagging) {
 		restoreLagging()
@@ -49,12 +50,12 @@ func uncleanFailover(e *env) {
 	for _, node := range p.Replicas {
 		e.Machine(node).Release()
 	}
-	e.Lossy.Restrict(-1)
+	e.Lossy.Restrict(-1) // all partitions again
 }
 
 // awaitWrites waits until the nodes have left the ISR and later batches are acknowledged.
 func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool {
-	before := int64(-1)
+	before := int64(-1) // acknowledged batches when the nodes had left the ISR; -1 until then
 	written := e.RunUntil(cluster.HealLimit, func() bool {
 		p, ok := e.LossyPartition(index)
 		if !ok || slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return slices.Contains(down, n) }) {
@@ -63,6 +64,7 @@ func awaitWrites(e *env, index int32, when string, down ...metadata.NodeID) bool
 		if before < 0 {
 			before = e.Lossy.Acked[index]
 		}
+		// The first acknowledgement may be for a batch that was committed earlier, so wait for two.
 		return e.Lossy.Acked[index] > before+1
 	})
 	if !written {

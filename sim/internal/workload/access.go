@@ -8,13 +8,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// accessControl turns the authorizer on, and adds tenants and their administrator.
+// accessControl turns the authorizer on. It adds tenants, which are clients with principals of their own, and
+// an administrator who changes their ACLs, quotas and passwords. Afterwards every node must have all
+// acknowledged ACL changes.
 func accessControl(s *Set) hooks {
 	cfg := s.Config.Access
 	if cfg.Tenants == 0 {
 		return hooks{}
 	}
-	access.Attach(s.Cluster)
+	access.Attach(s.Cluster) // the checker of logins, ACLs and quotas
+	// ACLs on shared resources would lock out the other clients, unless those are super users.
 	admin := &tenant.Admin{Tenants: int(cfg.Tenants), Quotas: cfg.Quotas == 1, SharedResources: cfg.AllowIfNoACL == 0, Passwords: tenant.Passwords{}}
 	// The clients of other workloads are anonymous. They keep their access as super users, or because
 	// resources without ACLs are open to all.
@@ -36,6 +39,7 @@ func accessControl(s *Set) hooks {
 	h.start = func() {
 		for i := range admin.Tenants {
 			t := &tenant.Tenant{Client: client(i, tenant.User(i)), Passwords: admin.Passwords}
+			// A tenant has a second set of connections, to the nodes' peer listeners.
 			t.Controller = s.connect(i%len(s.Shared), tenant.FirstControllerConnection+i, s.timeout())
 			t.Start(i)
 			s.background = append(s.background, t)

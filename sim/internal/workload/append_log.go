@@ -57,6 +57,8 @@ func mainPartition(index int64) history.Partition {
 	return history.Partition{Topic: cluster.MainTopic, Index: int32(index)}
 }
 
+// initialPartitions is the size of the main topic at its creation: Config.Partitions for appendLog, and one
+// more for the pipelined producers.
 func (s *Set) initialPartitions() int { return int(s.Config.Partitions) + 1 }
 
 // MainPartitions is the current size of the main topic. Added partitions stay empty.

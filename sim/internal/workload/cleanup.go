@@ -39,7 +39,7 @@ func logCleanup(s *Set) hooks {
 		t := keyed.Topic{Name: UncleanCompactedTopic, Policy: "compact", Unclean: true}
 		c.load.Topics = append(c.load.Topics, t)
 		s.LossyTopics[t.Name] = true
-		s.Check.Lax(t.Partition())
+		s.Check.Lax(t.Partition()) // the checker must allow unclean elections
 	}
 	for _, t := range c.load.Topics {
 		s.CleanupTopics[t.Name] = true
@@ -47,7 +47,8 @@ func logCleanup(s *Set) hooks {
 	return hooks{settings: c.brokerConfigs(), topics: c.topics(), start: c.start, verify: c.finish, count: c.tally}
 }
 
-// newLoad returns a keyed workload without topics.
+// newLoad returns a keyed workload without topics. Its Timeout is the one within requests, and is half of the
+// time that the clients wait.
 func (c *cleanupWorkload) newLoad() keyed.Workload {
 	s := c.s
 	return keyed.Workload{
@@ -63,6 +64,7 @@ func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 	set := []metadata.Config{
 		{Name: "log.retention.ms", Value: "-1"}, // scenarios move the clocks by days
 	}
+	// add sets a value, raised to the least that the broker accepts. Zero leaves the default in place.
 	add := func(name string, value, least int64) {
 		if value > 0 {
 			set = append(set, metadata.Config{Name: name, Value: fmt.Sprint(max(value, least))})
@@ -79,6 +81,7 @@ func (c *cleanupWorkload) brokerConfigs() []metadata.Config {
 		add("producer.id.expiration.ms", cfg.ProducerExpiryMillis, 1000)
 		add("producer.id.expiration.check.interval.ms", cfg.CheckMillis, 1)
 	} else {
+		// Producer state must never expire, even when the clocks are moved.
 		add("producer.id.expiration.ms", math.MaxInt32, 1)
 	}
 	return set
@@ -90,6 +93,7 @@ func (c *cleanupWorkload) topics() (list []kafka.NewTopic) {
 		topic := c.s.NewTopic(t.Name, 1)
 		if t.Unclean {
 			topic.Replication = 2
+			// Tell the checker that one replica may hold the only copy of committed records.
 			c.s.Check.SingleCopy(history.Partition{Topic: t.Name})
 		}
 		maps.Copy(topic.Configs, t.DrawConfigs(c.s.Kernel.Stream(t.Name)))
@@ -116,7 +120,8 @@ func (c *cleanupWorkload) start() {
 	}
 }
 
-// found checks the result of a client's timestamp lookup against the model. It skips the check after
+// found checks the result of a client's timestamp lookup against the model, the checker's own copy of the
+// log. known is the offset below which clients had seen records before the lookup. The check is skipped after
 // disk corruption (Rotten) or excessive clock drift (Beyond).
 func (c *cleanupWorkload) found(p history.Partition, target record.Timestamp, known record.Offset, f cleanup.Found) {
 	if checker := c.s.Check; !checker.Rotten && !checker.Beyond {

@@ -17,8 +17,9 @@ import (
 
 const checkCleanupEnds = "retention and compaction catch up"
 
-// finish checks, once faults and load have ended, that cleanup completes on every
-// replica and that consumers are served the result.
+// finish checks, once faults and load have ended, that cleanup completes on every replica and that consumers
+// are served the result. It applies only to runs with a short cleanup interval (CheckMillis) and a feature
+// level that enables cleanup.
 func (c *cleanupWorkload) finish() {
 	s := c.s
 	if s.LivenessWaived() || s.Config.Cleanup.CheckMillis == 0 || s.Check.Newest().FeatureLevel() < metadata.LevelCleanup {
@@ -30,20 +31,23 @@ func (c *cleanupWorkload) finish() {
 		return
 	}
 	c.await()
+	// Force the compaction of what is still dirty, and wait again.
 	for _, t := range c.load.Topics {
 		s.request(nil, t.Alter(map[string]string{"max.compaction.lag.ms": "500"}))
 	}
 	s.AwaitConvergence()
 	c.await()
 	for _, t := range c.load.Topics {
+		// Corruption (Rotten) and unclean elections may legitimately have lost records.
 		if !s.LivenessWaived() && !s.Check.Rotten && !t.Unclean {
 			c.scan(t)
 		}
 	}
 }
 
-// await waits until no cleanup is pending. A small dedupe buffer can take many passes,
-// so the time limit applies to each advance of a clean offset.
+// await waits until no cleanup is pending. A small dedupe buffer can take many passes, so the time limit
+// starts again as long as some clean offset, up to which a log is compacted, has advanced. After a violation
+// Poll returns "", which ends the loop.
 func (c *cleanupWorkload) await() {
 	s := c.s
 	for {
@@ -58,7 +62,8 @@ func (c *cleanupWorkload) await() {
 	}
 }
 
-// replicas calls f for every running replica of a partition that has a model.
+// replicas calls f for every running replica of the topics with retention or compaction. It skips partitions
+// without a leader.
 func (c *cleanupWorkload) replicas(f func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID)) {
 	image := c.s.Check.Newest()
 	for t := range image.Topics() {
@@ -82,10 +87,12 @@ func (c *cleanupWorkload) cleaned() (sum record.Offset) {
 	return sum
 }
 
-// pending audits every replica, and describes cleanup that one has yet to do.
+// pending audits every replica against the checker's model of its log. It describes cleanup that some replica
+// has yet to do, or returns "".
 func (c *cleanupWorkload) pending() (what string) {
 	checker := c.s.Check
 	c.replicas(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
+		// Compare the log start offsets. Extent takes a machine's index, which is its node id minus one.
 		start, _, _ := checker.Extent(m.Index, id)
 		if leaders, _, _ := checker.Extent(int(p.Leader)-1, id); start != leaders {
 			what = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader", name, start, m.Name, leaders)
@@ -97,8 +104,8 @@ func (c *cleanupWorkload) pending() (what string) {
 	return what
 }
 
-// scan reads a topic that no longer changes, and compares timestamp lookups with what
-// it has read.
+// scan reads a topic that no longer changes, and checks the whole of it against the model. It then compares
+// timestamp lookups with what it has read.
 func (c *cleanupWorkload) scan(t keyed.Topic) {
 	s, p := c.s, t.Partition()
 	epoch := func() record.LeaderEpoch {
@@ -106,7 +113,8 @@ func (c *cleanupWorkload) scan(t keyed.Topic) {
 		part, _ := s.Check.Newest().Partition(topic.ID, 0)
 		return part.LeaderEpoch
 	}
-	// Another leader may have other records, and other segments for retention by size.
+	// Give up if the leader changes. Another leader may have other records, and other segments for retention
+	// by size.
 	began := epoch()
 	interrupted := func() bool { return s.LivenessWaived() || epoch() != began }
 	model, read := s.Check.Model(p), cleanup.Replica{Fetched: true, Start: c.lookup(p, kafka.Earliest).Offset}
@@ -120,9 +128,10 @@ func (c *cleanupWorkload) scan(t keyed.Topic) {
 			read.Batches, at = append(read.Batches, stored), b.NextOffset()
 		}
 	}
-	c.report(p, model.Audit(&read, 0))
+	c.report(p, model.Audit(&read, 0)) // 0: a consumer does not know the clean offset
 	rng := s.Kernel.Stream("scan " + t.Name)
 	loadBegan := cluster.WallTime(s.LoadStart)
+	// Look up the greatest timestamp, the first record, and a random time of the load phase.
 	for _, target := range []record.Timestamp{kafka.Greatest, 0, loadBegan + record.Timestamp(rng.Int64N(s.Config.DurationMillis))} {
 		if got, want := c.lookup(p, target), read.Lookup(target); got != want && !interrupted() {
 			s.Check.Violate(cleanup.CheckLookup, "a lookup differs: %s, target %d gives %+v, want %+v", p, target, got, want)
@@ -131,6 +140,7 @@ func (c *cleanupWorkload) scan(t keyed.Topic) {
 	s.Count("cleanup: final scan")
 }
 
+// lookup sends ListOffsets without a leader epoch. It returns the zero value if the request is given up.
 func (c *cleanupWorkload) lookup(p history.Partition, target record.Timestamp) cleanup.Found {
 	resp, ok := c.s.request(&p, kafka.ListOffset(p, target, -1)).(*kmsg.ListOffsetsResponse)
 	if !ok {

@@ -16,8 +16,8 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// The first numbers of dedicated connections. A number names the client in traces and
-// selects its random streams, so it must be unique.
+// Each set of connections has a number, which names its client in traces and selects its random streams, so
+// it must be unique. The shared sets are numbered from 0, and those of each workload from these values.
 const (
 	memberConnections      = 1000
 	probeConnections       = 2000
@@ -49,7 +49,8 @@ func (s *Set) probeHost() int { return int(s.Config.Sessions + s.Config.Hasty + 
 // timeout is how long ordinary clients wait for a response.
 func (s *Set) timeout() time.Duration { return cluster.Millis(s.Config.PatienceMillis) }
 
-// connect returns new connections from a client host to every node.
+// connect returns new connections to every node, from the client host with that index. number must be unique;
+// see memberConnections.
 func (s *Set) connect(host, number int, timeout time.Duration) *kafka.Cluster {
 	var nodes []simnet.Host
 	for _, m := range s.Machines {
@@ -108,9 +109,11 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// startRecorded starts the named clients of a workload whose history is checked.
+// startRecorded starts the named clients of a workload whose history is checked. An actor is a client that
+// executes the workload's operations.
 func (s *Set) startRecorded(load workloads.Workload, names []string) {
 	s.recorded = append(s.recorded, load)
+	// Wrap the workload, so that its operations appear in the timeline if the run has one.
 	load = s.Camera.Watch(load, s.clients, func(id int) int { return s.TimelineRow(cluster.ClientHost(id % len(s.Shared))) })
 	for i, name := range names {
 		_, conns := s.newClient()
@@ -126,7 +129,8 @@ func (s *Set) Appends() (n int64) {
 	return n
 }
 
-// History merges the operations of all recorded workloads.
+// History merges the operations of all recorded workloads. Each workload numbers its clients from 0, so they
+// are renumbered.
 func (s *Set) History() *history.History {
 	h, firstClient := &history.History{}, 0
 	for _, load := range s.recorded {

@@ -33,9 +33,10 @@ type Group struct {
 	TopicsRequested, TopicsCreated int
 
 	set       *Set
-	ownership *ownership.Judge
+	ownership *ownership.Judge // checks that a partition has one owner at a time
 }
 
+// consumerGroup is the workload that runs a Group.
 func consumerGroup(s *Set) hooks {
 	run := &s.Config
 	if run.Members == 0 {
@@ -67,8 +68,8 @@ func (s *Set) groupSettings() []metadata.Config {
 
 func heartbeatMillis(sessionMillis int64) int64 { return max(sessionMillis/6, 1) }
 
-// overridesGroups reports whether KIP-848 groups get their timing from group configs
-// rather than from the brokers' defaults.
+// overridesGroups reports whether KIP-848 groups get their timing from group configs rather than from the
+// brokers' defaults. They do not in runs that start at the base feature level.
 func (s *Set) overridesGroups() bool {
 	run := &s.Config
 	return run.Members > 0 && run.MemberKind != ClassicProtocol && run.Cleanup.Upgrade == noUpgrade && run.MemberSessionMillis > 1
@@ -93,6 +94,8 @@ func (s *Set) configureGroups() {
 // start starts the members. Some are static, and two of those may share an instance id.
 func (g *Group) start() {
 	s, run := g.set, &g.set.Config
+	// Violations are ignored once __consumer_offsets is corrupt. The second function relaxes the checker when
+	// clocks have drifted beyond their bound, which makes timeouts unpredictable.
 	g.ownership = ownership.New(func(check, format string, args ...any) {
 		if !s.OffsetsCorrupt() {
 			s.Check.Violate(check, format, args...)
@@ -106,6 +109,7 @@ func (g *Group) start() {
 		return ""
 	})
 	rng, choices := s.Kernel.Stream("members"), g.subscriptions()
+	// Unless statics is 0, members 0 to statics are static. With duplicates, the first two share an id.
 	cooperative, statics, duplicates := rng.IntN(2) == 0, rng.IntN(3), rng.IntN(2) == 0
 	for i, name := range numbered("member", run.Members) {
 		cfg := member.Config{
@@ -121,6 +125,7 @@ func (g *Group) start() {
 		case statics > 0 && i <= statics:
 			cfg.Instance = fmt.Sprintf("static-%d", i)
 		}
+		// Each member has its own host, after the shared ones and those of the voter-churn clients.
 		host := int(run.Sessions+run.Hasty) + i
 		// JoinGroup and SyncGroup can block for a whole rebalance, so there is a second set of
 		// connections with a longer timeout.
@@ -130,8 +135,9 @@ func (g *Group) start() {
 	}
 }
 
-// subscriptions creates extra topics and returns what KIP-848 members choose from. The
-// patterns also match topics of other workloads, and "choice-" must match none.
+// subscriptions creates extra topics and returns the subscriptions that KIP-848 members choose from, or nil
+// if all use the main topic. The first argument of Subscribe is a regular expression, and the others are
+// topic names. Some expressions also match topics of other workloads, and "choice-" must match none.
 func (g *Group) subscriptions() []member.Subscription {
 	const main = cluster.MainTopic
 	run := &g.set.Config
@@ -147,7 +153,8 @@ func (g *Group) subscriptions() []member.Subscription {
 	}
 }
 
-// AddTopic creates another topic that members may subscribe to. The first may be large.
+// AddTopic begins to create another topic that members may subscribe to. Successive topics have 1, 4, 2, 5
+// and 3 partitions, except that the first may be large.
 func (g *Group) AddTopic() {
 	s, partitions := g.set, 1+3*g.TopicsRequested%5
 	if g.TopicsRequested == 0 && s.Kernel.Stream("large topic").IntN(3) == 0 {
@@ -157,7 +164,8 @@ func (g *Group) AddTopic() {
 	g.TopicsRequested++
 }
 
-// stopMisbehaving also ends the second of two processes with one instance id.
+// stopMisbehaving makes all members behave correctly from now on. It also ends the second of two processes
+// with one instance id.
 func (g *Group) stopMisbehaving() {
 	duplicate := false
 	for _, m := range g.Members {
@@ -166,8 +174,9 @@ func (g *Group) stopMisbehaving() {
 	}
 }
 
-// ResumeStalled makes stalled members send SyncGroup once no other member is waiting for
-// them. A coordinator that has loaded their generation would never time them out.
+// ResumeStalled resumes the members that have stalled between JoinGroup and SyncGroup, but only once all the
+// others have finished rebalancing and so do not wait for them. A new coordinator that has loaded their
+// generation would never time them out.
 func (g *Group) ResumeStalled() {
 	for _, m := range g.Members {
 		if _, _, settled := m.Assignment(); !settled && !m.Stalled() {

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
+// demotionSwitch is the cluster-wide setting that turns demotion on and off.
 var demotionSwitch = settingTarget{SettingKey: SettingKey{kmsg.ConfigResourceTypeBroker, "pawl.demotion.enable"}}
 
 // degradation is the workload that enables leader demotion, which moves leadership away from a degraded
@@ -67,6 +68,8 @@ func pendingDemotion(s *Set) string {
 		return fmt.Sprintf("node %d is demoted although it has recovered", node)
 	}
 	for p := range image.PartitionsOf(node) {
+		// Leadership must move if the partition has its minimum ISR, is not being reassigned, and has a
+		// healthy in-sync replica.
 		if p.Leader == node && len(p.ISR) >= image.EffectiveMinISR(p) && len(p.Adding)+len(p.Removing) == 0 && slices.ContainsFunc(p.ISR, healthy) {
 			return fmt.Sprintf("the demoted node still leads %v", p)
 		}

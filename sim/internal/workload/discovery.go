@@ -27,6 +27,8 @@ func discovery(s *Set) hooks {
 	return hooks{}
 }
 
+// Starting implements cluster.Observer. It removes the voters from a non-voter's configuration and makes them
+// its bootstrap servers. JoinOnly makes the node ask those to join their quorum.
 func (d *discoverer) Starting(m *cluster.Machine, c *broker.Config) {
 	if m.Index >= int(d.s.Config.Voters) {
 		d.s.Kernel.After(probeEvery, &prober{d.s, m, c.Controllers}, 0, m.Generation)

@@ -22,8 +22,9 @@ func (s *Set) DrainLimit() time.Duration {
 	return cluster.HealLimit
 }
 
-// Drain stops the load, waits for the outstanding operations and reads every partition to
-// its end. It reports whether all of that completed. Group members keep running.
+// Drain stops the load, waits for the outstanding operations and reads every partition to its end. It reports
+// whether all of that completed. Group members keep running. The actors, which are the clients of the
+// recorded workloads, are only paused at first, because they make the final reads.
 func (s *Set) Drain(limit time.Duration) bool {
 	s.pauseActors(true)
 	for _, c := range s.background {
@@ -32,6 +33,7 @@ func (s *Set) Drain(limit time.Duration) bool {
 	if s.Group != nil {
 		s.Group.stopMisbehaving()
 	}
+	// Waiting is pointless once a node is dead, which means that it can no longer be started.
 	done := s.RunUntil(limit, func() bool { return s.idle() || s.AnyDead() })
 	if done && !s.AnyDead() {
 		// A request that its client has given up must not commit during the final reads.
@@ -40,7 +42,9 @@ func (s *Set) Drain(limit time.Duration) bool {
 			return false
 		}
 		s.AwaitConvergence()
-		if s.DataLost() { // convergence is optional, but a returning replica would still commit records
+		// AwaitConvergence does not wait after data loss, but a returning replica would still commit records.
+		// So wait here, without requiring success. Apart is "" once the nodes agree.
+		if s.DataLost() {
 			s.RunUntil(limit, func() bool { return s.AllServing() && s.Check.Apart() == "" })
 		}
 		done = s.finalReads(limit)
@@ -55,6 +59,8 @@ func (s *Set) Drain(limit time.Duration) bool {
 	if done && !s.AnyDead() {
 		return true
 	}
+	// The clients have not finished. That is a failure unless faults have destroyed the last copy of some
+	// data. Either way, their operations end with an unknown outcome.
 	if !s.DataLost() && !s.LastCopyCorrupt() && s.Stuck == "" {
 		s.Stuck = s.DescribePending()
 	}
@@ -64,17 +70,19 @@ func (s *Set) Drain(limit time.Duration) bool {
 	return false
 }
 
-// finalReads runs the last phase of the recorded workloads. The limit starts again
-// whenever the tail consumer has advanced.
+// finalReads runs the last phase of the recorded workloads, and has the tail consumer read to the current
+// end. The limit starts again whenever that consumer has advanced.
 func (s *Set) finalReads(limit time.Duration) bool {
 	for _, load := range s.recorded {
 		load.Finish()
 	}
 	s.pauseActors(false)
 	s.Tail.StopRewinding()
-	s.Tail.ForgetEnds()
+	s.Tail.ForgetEnds() // high watermarks from before now do not count
 	done := func() bool {
 		finished := !slices.ContainsFunc(s.recorded, func(load workloads.Workload) bool { return !load.Finished() })
+		// The tail consumer must finish the pipelined producers' partition, whose index is Config.Partitions.
+		// The recorded workloads read the partitions before it.
 		return finished && s.idle() && s.Tail.Done(int(s.Config.Partitions)) && s.Tail.SessionsEstablished() || s.AnyDead()
 	}
 	for before := s.Tail.Read(); !s.RunUntil(limit, done); before = s.Tail.Read() {

@@ -55,7 +55,7 @@ const (
 // because the reconfigurer favours the first. Other workloads cover short retention, throttles and
 // cordons.
 func liveSettings(run *swarm.Config) []liveSetting {
-	const huge = int64(1) << 50
+	const huge = int64(1) << 50 // a limit that is never reached
 	return []liveSetting{
 		live(minISR, minISR, run.MinISR, run.Replication),
 		live("compression.gzip.level", "compression.gzip.level", 1, 6),
@@ -111,7 +111,8 @@ type IntrusiveSetting struct {
 	Skew      record.Timestamp
 }
 
-// IntrusiveSettings are changed before the load, while only a probe client produces.
+// IntrusiveSettings are changed before the load, while only a probe client produces. Each row has the broker
+// and topic names, the value, the Rejection and the Skew in milliseconds.
 var IntrusiveSettings = []IntrusiveSetting{
 	{settingNames{"compression.type", "compression.type"}, "lz4", nil, 0},
 	{settingNames{"log.cleanup.policy", "cleanup.policy"}, "compact", kerr.InvalidRecord, 0},

@@ -19,9 +19,9 @@ const (
 
 // Values of swarm.Config.Lax.
 const (
-	uncleanByConfig  = 1
-	uncleanByCommand = 2
-	unsynced         = 3
+	uncleanByConfig  = 1 // the topic has unclean.leader.election.enable
+	uncleanByCommand = 2 // an operator requests unclean elections
+	unsynced         = 3 // the topic has pawl.flush=os
 )
 
 // lossyTopic writes and reads a topic that has unclean elections or is not synced.
@@ -34,10 +34,10 @@ func lossyTopic(s *Set) hooks {
 	for i := range int32(lossyPartitions) {
 		p := history.Partition{Topic: LossyTopic, Index: i}
 		if mode != unsynced {
-			s.Check.SingleCopy(p)
+			s.Check.SingleCopy(p) // one replica may hold the only copy of committed records
 		}
-		// Tell the model which loss to allow: from unclean elections (Lax) or of unsynced appends
-		// (Loose).
+		// Tell the checker which loss to allow: from unclean elections (Lax) or of unsynced appends (Loose).
+		// With uncleanByCommand, the client calls Lax just before it requests an election.
 		switch mode {
 		case uncleanByConfig:
 			s.Check.Lax(p)
@@ -96,9 +96,9 @@ func startLossyClient(s *Set) {
 	s.background = append(s.background, s.Lossy)
 }
 
-// chooseHistories acts as an operator who follows the health report's advice for the lossy topic. It
-// requests the unclean election of a specific replica in two cases: a follower has committed records
-// that its leader lacks, or the only in-sync replica is offline.
+// chooseHistories acts as an operator who follows the health report's advice for the lossy topic, in runs
+// whose faults destroy data. It requests the unclean election of a specific replica in two cases: a follower
+// has committed records that its leader lacks, or the only in-sync replica is offline.
 func chooseHistories(s *Set) {
 	for _, m := range s.Machines {
 		if !s.Config.Destroys() || !m.Serving() {
@@ -109,11 +109,14 @@ func chooseHistories(s *Set) {
 			if !ok || r.Topic != LossyTopic || p.Leader == metadata.NoNode {
 				continue
 			}
+			// The stream depends on the partition epoch, so repeated calls make the same choice.
 			rng := s.Kernel.Stream("history", uint64(p.Epoch))
 			switch others := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return n == p.Leader }); {
 			case r.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
 				s.Lossy.ElectReplica(r.Index, [...]metadata.NodeID{m.NodeID(), p.Leader}[rng.IntN(2)])
+			// This node is the leader and the whole ISR, and a fault has altered its files. The operator of
+			// package fault does not restart such a node, so only an election helps.
 			case r.Offline && r.Leader && len(p.ISR) == 1 && len(others) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
 				s.Lossy.ElectReplica(r.Index, others[rng.IntN(len(others))])

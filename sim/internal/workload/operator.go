@@ -11,6 +11,8 @@ func operator(s *Set) hooks {
 	if run.Operators == 0 {
 		return hooks{}
 	}
+	// Grown returns the current partition count and Most bounds it. Offsets is the number of operations in
+	// ten that target __consumer_offsets. Hasty says that other clients change the voters too.
 	cfg := ops.OperatorConfig{
 		Every: cluster.Millis(run.OperateMillis), Topic: cluster.MainTopic, Replication: int(run.Replication),
 		Partitions: s.initialPartitions(), Grown: s.MainPartitions, Most: s.initialPartitions() + int(run.Growth),

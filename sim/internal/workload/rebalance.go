@@ -21,18 +21,21 @@ const checkBalanced = "a rebalance evens out the replicas"
 
 var throttleRates = [...]string{"leader.replication.throttled.rate", "follower.replication.throttled.rate", "pawl.rebalance.rate"}
 
-// rebalancer is an operator who rebalances, drains, changes the replication factor,
-// cancels and throttles, without waiting for earlier moves.
+// rebalancer is an operator who rebalances, drains, changes the replication factor, cancels and throttles,
+// without waiting for earlier moves. A plan is the list of replica moves that the controller computes for
+// such a request.
 type rebalancer struct {
 	s     *Set
 	conns *kafka.Cluster
 	turns *schedule.Turns
-	// drained is the only node that is ever cordoned, so topics can still be created.
+	// drained is the only node that is ever drained, which cordons it: it gets no new replicas. Topics can
+	// still be created on the others.
 	drained metadata.NodeID
 
-	busy, retired bool
+	busy, retired bool // a request is in flight; Retire was called
 }
 
+// rebalance is the workload that runs a rebalancer.
 func rebalance(s *Set) hooks {
 	if s.Config.Operators == 0 || s.Config.Scaling.PlanMillis == 0 || len(s.Machines) == 1 {
 		return hooks{}
@@ -64,12 +67,14 @@ func (r *rebalancer) Retire() {
 	r.reset()
 }
 
-// Idle implements backgroundClient. Every plan must complete once the faults have ended.
+// Idle implements backgroundClient. No request may be in flight. Unless progress is no longer required, every
+// plan must also be complete and the temporary settings removed.
 func (r *rebalancer) Idle() bool {
 	return !r.busy && (r.s.Check.Newest().PlannedMoveCount() == 0 && !r.configured() || r.s.LivenessWaived())
 }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. It is one turn: it sends a random request, and schedules the next turn
+// after the response.
 func (r *rebalancer) Happen(kernel.What, uint64) {
 	if r.retired {
 		return
@@ -88,7 +93,8 @@ func (r *rebalancer) Happen(kernel.What, uint64) {
 	})
 }
 
-// draw returns a random request and its description.
+// draw returns a random request and its description. The default is a plain rebalance, which also replaces a
+// case that does not apply.
 func (r *rebalancer) draw(rng *rand.Rand) (what string, req kmsg.Request) {
 	plan := wire.BalanceRequest{Action: wire.BalanceEven}
 	switch dice := rng.IntN(10); {
@@ -100,6 +106,7 @@ func (r *rebalancer) draw(rng *rand.Rand) (what string, req kmsg.Request) {
 		plan.Action = wire.BalanceCancel
 	case dice == 4:
 		return "reset", r.resetRequest()
+	// Set one of the rates to between 500 and 64,000 bytes per second, but only while faults are on.
 	case dice < 7 && r.s.FaultsActive:
 		return "throttle", alterConfigs(
 			configChanges(kmsg.ConfigResourceTypeTopic, cluster.MainTopic, "leader.replication.throttled.replicas=*", "follower.replication.throttled.replicas=*"),
@@ -111,6 +118,7 @@ func (r *rebalancer) draw(rng *rand.Rand) (what string, req kmsg.Request) {
 	return string(plan.Action), planRequest(plan)
 }
 
+// temporaryConfigs lists the cluster-wide settings that reset removes.
 func temporaryConfigs() []string {
 	return slices.Concat(throttleRates[:], []string{"pawl.rebalance.continuous"})
 }
@@ -159,6 +167,7 @@ func (r *rebalancer) verify() {
 	s.AwaitConvergence()
 }
 
+// unevenRack describes two nodes of one rack whose replica counts differ by more than one, or returns "".
 func unevenRack(m metadata.Image) string {
 	count := func(b *metadata.Broker) int { return len(slices.Collect(m.PartitionsOf(b.Node))) }
 	for a := range m.Brokers() {

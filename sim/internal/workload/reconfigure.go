@@ -18,14 +18,14 @@ type reconfigurer struct {
 	conns         *kafka.Cluster
 	turns         *schedule.Turns
 	settings      []liveSetting
-	changed       []settingTarget
-	busy, retired bool
+	changed       []settingTarget // what restore must reset
+	busy, retired bool            // a request is in flight; Retire was called
 }
 
 // settingTarget is a setting of one resource.
 type settingTarget struct {
 	SettingKey
-	resourceName string
+	resourceName string // a topic, a group or a node id; "" means all brokers
 }
 
 // idleGroupSession is changed under faults. It must not affect the groups with members.
@@ -47,7 +47,8 @@ func reconfigure(s *Set) hooks {
 func (r *reconfigurer) Retire()    { r.retired = true }
 func (r *reconfigurer) Idle() bool { return !r.busy }
 
-// Happen implements kernel.Handler.
+// Happen implements kernel.Handler. It is one turn: it changes a random setting, and schedules the next turn
+// after the response.
 func (r *reconfigurer) Happen(kernel.What, uint64) {
 	if r.retired {
 		return
@@ -60,10 +61,12 @@ func (r *reconfigurer) Happen(kernel.What, uint64) {
 	keys := setting.Keys()
 	target, value := settingTarget{SettingKey: keys[rng.IntN(len(keys))]}, setting.values[rng.IntN(len(setting.values))]
 	switch {
+	// Sometimes change a group config instead.
 	case r.s.overridesGroups() && rng.IntN(8) == 0:
 		target, value = idleGroupSession, fmt.Sprint(50_000+rng.IntN(10_000))
 	case target.Resource == kmsg.ConfigResourceTypeTopic:
 		target.resourceName = cluster.MainTopic
+	// Half of the broker settings go to one node, but min.insync.replicas is always cluster-wide.
 	case target.Name != minISR && rng.IntN(2) == 0:
 		target.resourceName = fmt.Sprint(1 + rng.IntN(len(r.s.Machines)))
 	}
@@ -82,7 +85,8 @@ func (r *reconfigurer) Happen(kernel.What, uint64) {
 	})
 }
 
-// restore returns to the settings that the final checks assume.
+// restore returns to the settings that the final checks assume. A changed setting gets the value with which
+// the main topic was created, or is deleted if it had none.
 func (r *reconfigurer) restore() {
 	if len(r.changed) == 0 {
 		return
@@ -100,7 +104,8 @@ func (r *reconfigurer) restore() {
 	r.s.AwaitConvergence()
 }
 
-// addTo adds a change to a request. An empty value deletes the setting.
+// addTo adds a change to a request. An empty value deletes the setting. Resources are matched by name alone,
+// so those of different types in one request must have different names.
 func (t settingTarget) addTo(req *kmsg.IncrementalAlterConfigsRequest, value string) {
 	i := slices.IndexFunc(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) bool { return r.ResourceName == t.resourceName })
 	if i < 0 {

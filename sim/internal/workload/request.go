@@ -12,7 +12,8 @@ import (
 
 // Blocking requests for the verify hooks.
 
-// requestOnce sends a request to the leader of p, or to any node if p is nil.
+// requestOnce sends a request to the leader of p, or to any node if p is nil, and runs the simulation until
+// it completes. If it never does, the error is kafka.ErrNoAnswer.
 func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Response, err error) {
 	done, err := false, kafka.ErrNoAnswer
 	handle := func(r kmsg.Response, e error) { resp, err, done = r, e, true }
@@ -23,7 +24,7 @@ func (s *Set) requestOnce(p *history.Partition, req kmsg.Request) (resp kmsg.Res
 	}
 	s.RunUntil(cluster.HealLimit, func() bool { return done })
 	if p != nil && err == nil && len(kafka.Errors(resp)) > 0 {
-		s.Probe.Moved(*p)
+		s.Probe.Moved(*p) // forget the cached leader
 	}
 	return resp, err
 }
@@ -34,9 +35,11 @@ func (s *Set) request(p *history.Partition, req kmsg.Request) kmsg.Response {
 	return s.requestUntil(s.LivenessWaived, p, req)
 }
 
-// requestUntil is request with a further reason to give up.
+// requestUntil is request with a further reason to give up, in which case it returns nil. If the request
+// still fails after HealLimit, it marks the run as stuck.
 func (s *Set) requestUntil(giveUp func() bool, p *history.Partition, req kmsg.Request) (success kmsg.Response) {
 	failure := s.Poll(cluster.HealLimit, func() string {
+		// Returning "" ends the polling, and any other text causes a retry.
 		switch resp, err := s.requestOnce(p, req); {
 		case giveUp():
 		case err != nil:

@@ -29,12 +29,13 @@ import (
 // output for each consumed one.
 const txnInput = "txn-input"
 
-// txnWorkload runs transactional writers, processors and read_committed consumers.
+// txnWorkload runs transactional writers, consume-transform-produce clients (processors) and read_committed
+// consumers.
 type txnWorkload struct {
 	cluster.NopObserver
 	s           *Set
 	load        txn.Workload
-	connections int
+	connections int      // sets of connections opened so far
 	ids         []string // the transactional ids in use
 }
 
@@ -44,6 +45,8 @@ func transactional(s *Set) hooks {
 	if cfg.Writers == 0 {
 		return hooks{}
 	}
+	// The Ledger is the checker of transactions. Its first argument is the last valid producer epoch. Scratch
+	// is a topic that is deleted while transactions include it.
 	w.load = txn.Workload{
 		Workload: (&cleanupWorkload{s: s}).newLoad(),
 		Ledger:   transactions.New(record.ProducerEpoch(cmp.Or(cfg.MaxEpoch, math.MaxInt16-1)), s.Check.Model, w.violate),
@@ -64,6 +67,7 @@ func transactional(s *Set) hooks {
 	for _, t := range topics {
 		s.CleanupTopics[t.Name] = true // the ledger needs their models
 	}
+	// The ledger is shown every batch that a high watermark passes.
 	s.Check.Host.Replicated, s.Observers = w.load.Ledger.Replicated, append(s.Observers, w)
 	return hooks{settings: w.settings(), topics: topics, prepare: w.prepare, start: w.start, verify: w.verify}
 }
@@ -74,6 +78,7 @@ func (w *txnWorkload) settings() []metadata.Config {
 		cluster.Setting("transaction.state.log.num.partitions", txn.StatePartitions),
 		cluster.Setting("transaction.state.log.replication.factor", run.Replication),
 		cluster.Setting("transaction.state.log.min.isr", run.MinISR),
+		// 14 is the smallest valid segment size.
 		cluster.Setting("transaction.state.log.segment.bytes", max(14, cmp.Or(4*run.Cleanup.OffsetsSegmentBytes, 1<<20))),
 		cluster.Setting("transaction.abort.timed.out.transaction.cleanup.interval.ms", 100),
 	}
@@ -82,6 +87,7 @@ func (w *txnWorkload) settings() []metadata.Config {
 			cluster.Setting("transactional.id.expiration.ms", expiry),
 			cluster.Setting("transaction.remove.expired.transaction.cleanup.interval.ms", 300))
 	}
+	// The processors need the group settings, which the consumer group workload adds if it exists.
 	if run.Members == 0 {
 		settings = append(settings, w.s.groupSettings()...)
 	}
@@ -109,6 +115,8 @@ func (w *txnWorkload) count(event string) {
 	w.s.Count("transactions: " + event)
 }
 
+// connect returns new connections. Under load they come from the shared client hosts in turn. After the
+// faults they come from the probe's host, with the probe's request timeout.
 func (w *txnWorkload) connect() *kafka.Cluster {
 	if w.s.FaultsEnded {
 		return w.connectFrom(w.s.probeHost(), liveness.Patience)
@@ -121,7 +129,8 @@ func (w *txnWorkload) connectFrom(host int, timeout time.Duration) *kafka.Cluste
 	return w.s.connect(host, txnConnections+w.connections, timeout)
 }
 
-// producer configures the i-th producer of a kind.
+// producer configures the i-th producer of a kind, and adds its transactional id to ids. Protocol 1 gives
+// every producer transaction version 2, and protocol 2 every other one.
 func (w *txnWorkload) producer(name, id string, i int) txn.ProducerConfig {
 	if !slices.Contains(w.ids, id) {
 		w.ids = append(w.ids, id)
@@ -137,7 +146,7 @@ func (w *txnWorkload) prepare() {
 	if s.Config.Cleanup.Upgrade != noUpgrade || s.Kernel.Stream("coordinator topics").IntN(5) == 0 {
 		return
 	}
-	for _, keyType := range []int8{0, kafka.TransactionCoordinator} {
+	for _, keyType := range []int8{0, kafka.TransactionCoordinator} { // 0 is the group coordinator
 		s.request(nil, &kmsg.FindCoordinatorRequest{CoordinatorType: keyType, CoordinatorKey: txn.Group, CoordinatorKeys: []string{txn.Group}})
 	}
 }
@@ -153,6 +162,7 @@ func (w *txnWorkload) start() {
 func (w *txnWorkload) startClients() (clients []backgroundClient) {
 	const pause = 20 * time.Millisecond
 	for i, name := range numbered("txn-writer", w.s.Config.Transactions.Writers) {
+		// (i+1)/2 gives the second and third writers the same transactional id, so they fence each other.
 		clients = append(clients, w.load.StartWriter(w.producer(name, fmt.Sprint("writer-", (i+1)/2), i), pause))
 	}
 	for i, m := range w.startMembers() {
@@ -175,9 +185,10 @@ func (w *txnWorkload) startMembers() (members []*member.Member) {
 	owners := ownership.New(w.violate, w.load.StaleReads)
 	for i, name := range numbered("txn-member", run.Transactions.Processors) {
 		cfg.Consumer = run.MemberKind == ConsumerProtocol || cfg.Mixed && i%2 == 0
+		// JoinGroup and SyncGroup use the second set of connections, which has a longer timeout.
 		fast, slow := w.connectFrom(s.probeHost(), session), w.connectFrom(s.probeHost(), session+2*time.Second)
 		m := member.New(s.Kernel, fast, slow, s.schedule.Of(name), w.connections, cfg, owners)
-		m.StopConsuming()
+		m.StopConsuming() // the processor fetches and commits instead
 		members = append(members, m)
 	}
 	return members

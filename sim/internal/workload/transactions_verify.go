@@ -20,6 +20,7 @@ func (w *txnWorkload) verify() {
 	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
 		return
 	}
+	// The timeout within requests must be shorter than that of the new connections.
 	w.load.Timeout = liveness.Patience / 2
 	w.await(transactions.CheckEnds, w.openTransaction)
 	w.runWithoutFaults()
@@ -34,17 +35,18 @@ func (w *txnWorkload) verify() {
 	if cfg.Processors > 0 {
 		w.awaitClient(transactions.CheckOffsets, "the offsets do not become stable", w.load.AuditOutputs())
 	}
-	if !s.Check.Rotten {
+	if !s.Check.Rotten { // corruption may make a log unreadable
 		w.awaitClient(transactions.CheckLastStable, "a consumer does not reach the end", w.load.Scan())
 	}
+	// All ids are idle now, so all must expire, unless a clock fault may delay that.
 	if cfg.ExpiryMillis > 0 && s.Clocks.Reliable() {
 		w.await(transactions.CheckIDsExpire, func() string { return w.findID(func(string) bool { return true }) })
 	}
 	s.AwaitConvergence()
 }
 
-// runWithoutFaults continues the work with new clients. Many runs are unavailable for most
-// of the load, and late requests and zombies need a cluster that responds.
+// runWithoutFaults continues the work for up to a second with new clients. Many runs are unavailable for most
+// of the load, and the checks of late requests and of zombie producers need a cluster that responds.
 func (w *txnWorkload) runWithoutFaults() {
 	clients := w.startClients()
 	w.s.RunFor(min(time.Second, cluster.Millis(w.s.Config.DurationMillis)))
@@ -54,12 +56,14 @@ func (w *txnWorkload) runWithoutFaults() {
 	w.s.RunUntil(cluster.HealLimit, func() bool { return !slices.ContainsFunc(clients, func(c backgroundClient) bool { return !c.Idle() }) })
 }
 
+// await reports a violation of check if pending does not return "" in time.
 func (w *txnWorkload) await(check string, pending func() string) {
 	if what := w.s.Poll(cluster.HealLimit, pending); what != "" {
 		w.violate(check, "%s", what)
 	}
 }
 
+// awaitClient waits for a client that retires by itself when its task is done, and stops it in any case.
 func (w *txnWorkload) awaitClient(check, failure string, c *txn.Client) {
 	w.await(check, func() string {
 		if c.Retired() {
@@ -75,6 +79,7 @@ func (w *txnWorkload) openTransaction() string {
 	for t := range w.s.Check.Newest().Topics() {
 		for i := range t.Partitions {
 			p := history.Partition{Topic: t.Name, Index: i}
+			// Model is the checker's copy of the log. LastStable(0) is its first undecided offset.
 			if log := w.s.Check.Model(p); log != nil && log.LastStable(0) < log.End() {
 				return fmt.Sprintf("a transaction hangs: %s offset %d has no marker", p, log.LastStable(0))
 			}

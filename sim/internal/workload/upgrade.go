@@ -17,7 +17,7 @@ import (
 // Values of swarm.Cleanup.Upgrade.
 const (
 	noUpgrade  = 0 // the cluster starts at the newest level
-	raiseLevel = 1
+	raiseLevel = 1 // it starts at the base level and is upgraded; with 2 it stays there
 )
 
 const (
@@ -33,14 +33,15 @@ type upgrader struct {
 	s     *Set
 	turns *schedule.Turns
 
-	oldEpochs []metadata.BrokerEpoch // registrations of old processes
-	raisedAt  metadata.Offset        // of the first image seen above the base level, or 0
+	oldEpochs []metadata.BrokerEpoch // the broker epochs of processes of the old release
+	raisedAt  metadata.Offset        // the offset of the first image seen above the base level, or 0
 	rolling   bool                   // the operator has begun to deploy the new release
-	requested bool
+	requested bool                   // UpdateFeatures has been sent
 
-	busy, retired bool
+	busy, retired bool // a request is in flight; Retire was called
 }
 
+// upgrade is the workload that runs an upgrader. Its checks also apply to runs without an upgrade.
 func upgrade(s *Set) hooks {
 	u := &upgrader{s: s}
 	s.Observers = append(s.Observers, u)
@@ -56,6 +57,7 @@ func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 		return
 	}
 	c.BootstrapLevel = metadata.LevelBase
+	// oldPercent is the probability that this process runs the old release.
 	oldPercent := 70
 	switch {
 	case u.raisedAt > 0, s.FaultsEnded, !s.Config.HasFaults(): // a run without faults has no restarts
@@ -82,8 +84,8 @@ func (u *upgrader) Retire() { u.retired = true }
 // Idle implements backgroundClient.
 func (u *upgrader) Idle() bool { return !u.busy }
 
-// Happen is a turn of the operator, who does not wait for the rollout to end before
-// asking for the new level.
+// Happen is a turn of the operator. While faults are on and an old process remains, it restarts that node two
+// times in three. Otherwise it asks for the new level, without waiting for the rollout to end.
 func (u *upgrader) Happen(kernel.What, uint64) {
 	if u.retired || u.raisedAt > 0 {
 		return
@@ -93,7 +95,7 @@ func (u *upgrader) Happen(kernel.What, uint64) {
 	pause := kernel.Between(rng, 0, 400*time.Millisecond)
 	if i := slices.IndexFunc(s.Machines, func(m *cluster.Machine) bool { return m.OldRelease }); i >= 0 && s.FaultsActive && rng.IntN(3) > 0 {
 		u.turns.Describe("restart " + s.Machines[i].Name)
-		s.Disturb(0)
+		s.Disturb(0) // tells the checkers that the cluster is disturbed now
 		s.Machines[i].Shutdown()
 		u.turns.Schedule(pause, u, 0)
 		return
@@ -113,6 +115,7 @@ func (u *upgrader) Happen(kernel.What, uint64) {
 func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
 	u.requested = true
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
+	// UpgradeType 1 is an upgrade.
 	update.Feature, update.MaxVersionLevel, update.UpgradeType = metadata.FeatureName, int16(level), 1
 	if level < metadata.NewestLevel {
 		update.AllowDowngrade, update.UpgradeType = true, 3 // unsafe downgrade
@@ -122,7 +125,8 @@ func (u *upgrader) request(level metadata.FeatureLevel) kmsg.Request {
 	return req
 }
 
-// ImageChanged checks the level in a node's new metadata image.
+// ImageChanged checks the feature level in a node's new metadata image: it never falls, rises only on
+// request, and is not raised while a process of the old release is registered.
 func (u *upgrader) ImageChanged(m *cluster.Machine) {
 	s, image := u.s, m.Node.Image()
 	// After the quorum was lost, ignore metadata that is not that of the recovered quorum. Its level may
@@ -154,7 +158,7 @@ func (u *upgrader) ImageChanged(m *cluster.Machine) {
 	}
 }
 
-// finish completes the upgrade once faults have ended, and then asks for a downgrade.
+// finish completes the upgrade once faults have ended, and then asks for a downgrade, which must be rejected.
 func (u *upgrader) finish() {
 	s := u.s
 	if s.Config.Cleanup.Upgrade == noUpgrade && u.raisedAt == 0 && !s.LivenessWaived() {

@@ -35,8 +35,8 @@ type hooks struct {
 	count func(counts map[string]int64)
 }
 
-// registry lists the workloads in the order in which their hooks are called. Add new ones
-// at the end, because the order determines the clients' ids in saved plans.
+// registry lists the workloads in the order in which their hooks are called. Add new ones at the end, because
+// workloads take client ids (from newClient) in this order, and saved plans depend on those ids.
 var registry = []func(*Set) hooks{
 	reconfigure, // takes no id, and restores the settings before the others verify
 	degradation, // likewise
@@ -74,11 +74,11 @@ type Set struct {
 	Probe *kafka.Cluster
 
 	hooks      []hooks
-	schedule   *schedule.Schedule
+	schedule   *schedule.Schedule   // decides when clients act; nil before Start
 	clients    int                  // ids issued by newClient
-	recorded   []workloads.Workload // their operations form the history
-	actors     []*actor.Actor       // the clients of recorded
-	background []backgroundClient
+	recorded   []workloads.Workload // the workloads whose operations form the history
+	actors     []*actor.Actor       // the clients of the recorded workloads
+	background []backgroundClient   // the clients that Drain stops besides those
 }
 
 // New configures a cluster that has not booted for the workloads of its run.
@@ -121,7 +121,8 @@ func (s *Set) Start(p *plan.Plan) {
 // Started reports whether Start was called.
 func (s *Set) Started() bool { return s.schedule != nil }
 
-// Turns returns the turns that the clients have taken, as a plan needs them.
+// Turns returns the turns that the clients have taken, as a plan needs them. A turn is one opportunity for a
+// client to start an operation.
 func (s *Set) Turns() []plan.Turn { return s.schedule.Taken }
 
 // Repair takes the operator actions that the workloads' topics need to be available.

@@ -14,7 +14,7 @@ const Most = 1 << 15
 var (
 	active int          // the active mutant, or 0
 	asked  [Most]uint32 // how often each mutant was queried while none was active
-	failed string
+	failed string       // the first assertion that failed
 )
 
 // Set activates mutant n, or none if n is 0, and resets Asked and Failed. Mutants are
@@ -33,7 +33,7 @@ func Silent(what string) bool {
 	return true
 }
 
-// On reports whether mutant n is active.
+// On reports whether mutant n is active. While none is, it counts the query for Asked.
 func On(n int) bool {
 	if active == 0 {
 		asked[n]++
@@ -46,20 +46,21 @@ type Integer interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
 }
 
-// Less is a < b, or a <= b with mutant n, or a < b-1 with the next.
+// Less is a < b, or a <= b with mutant n, or a < b-1 with mutant n+1. The != inverts the result for the one
+// value of a at which the active mutant differs, and On is queried only there.
 func Less[T Integer](n int, a, b T) bool {
 	return a < b != (a == b && On(n) || a < b && a+1 == b && On(n+1))
 }
 
-// AtMost is a <= b, or a < b with mutant n, or a <= b+1 with the next.
+// AtMost is a <= b, or a < b with mutant n, or a <= b+1 with mutant n+1.
 func AtMost[T Integer](n int, a, b T) bool {
 	return a <= b != (a == b && On(n) || a > b && a-1 == b && On(n+1))
 }
 
-// More is a > b, or a >= b with mutant n, or a > b+1 with the next.
+// More is a > b, or a >= b with mutant n, or a > b+1 with mutant n+1.
 func More[T Integer](n int, a, b T) bool { return Less(n, b, a) }
 
-// AtLeast is a >= b, or a > b with mutant n, or a >= b-1 with the next.
+// AtLeast is a >= b, or a > b with mutant n, or a >= b-1 with mutant n+1.
 func AtLeast[T Integer](n int, a, b T) bool { return AtMost(n, b, a) }
 
 // Up is a, or one more with mutant n.
