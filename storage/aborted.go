@@ -15,6 +15,7 @@ type AbortedTxn struct {
 	First, Marker record.Offset
 }
 
+// span is the length of the transaction in offsets.
 func (a AbortedTxn) span() record.Offset { return a.Marker - a.First }
 
 // An AbortIndex lists the aborted transactions of a log in bounded memory. When it
@@ -60,7 +61,8 @@ func compareOffsets(a, b record.Offset) int { return int(min(max(a-b, -1), 1)) }
 func byMarker(a, b AbortedTxn) int          { return compareOffsets(a.Marker, b.Marker) }
 func byFirst(a, b AbortedTxn) int           { return compareOffsets(a.First, b.First) }
 
-// FindAborted is Aborted without I/O. It reports false if the list may be incomplete.
+// FindAborted is Aborted without I/O: it uses only the entries of ix. It reports false if a transaction of
+// the range may have been evicted from them.
 func (v View) FindAborted(ix AbortIndex, from, to record.Offset) (list []AbortedTxn, complete bool) {
 	// The compacted part has no aborted records, and may have lost their markers.
 	if from = max(from, v.Compaction().Clean); from >= to {
@@ -84,18 +86,25 @@ func (v View) Aborted(ix AbortIndex, from, to record.Offset) ([]AbortedTxn, erro
 		return list, nil
 	}
 	assert.Reached("storage: log scanned for aborted transactions")
+	// open holds the first offset that the scan has seen of each producer's unfinished transaction. An
+	// evicted transaction that begins below to has its marker below end.
 	open, end := map[record.ProducerID]record.Offset{}, min(to+ix.ScanSpan, ix.ScanBelow)
+	// each reads only the headers of data batches here, and continues while the function returns true.
 	err := v.s.each(from, false, func(b record.Batch) (bool, error) {
 		first, isOpen := open[b.ProducerID()]
 		if m, ok := b.Marker(); ok {
+			// Any marker ends the producer's transaction. An abort also adds it to the list.
 			if delete(open, b.ProducerID()); isOpen && !m.Commit {
 				list = append(list, AbortedTxn{b.ProducerID(), first, b.BaseOffset()})
 			}
 		} else if b.Transactional() && !isOpen && b.BaseOffset() < to {
 			open[b.ProducerID()] = b.BaseOffset()
 		}
+		// Beyond to, continue only to find the markers of the open transactions.
 		return b.NextOffset() < end && (b.NextOffset() < to || len(open) > 0), nil
 	})
+	// The scan also finds transactions that ix lists. The stable sort keeps the entry of ix, whose First is
+	// right even if it is below from.
 	slices.SortStableFunc(list, byMarker)
 	list = slices.CompactFunc(list, func(a, b AbortedTxn) bool { return a.Marker == b.Marker })
 	slices.SortStableFunc(list, byFirst)
@@ -104,17 +113,19 @@ func (v View) Aborted(ix AbortIndex, from, to record.Offset) ([]AbortedTxn, erro
 
 // An abortFilter tells which of a series of ascending batches were aborted.
 type abortFilter struct {
-	upcoming []AbortedTxn                        // ascending by First
-	markers  map[record.ProducerID]record.Offset // of the transactions that have begun
+	upcoming []AbortedTxn                        // the aborted transactions not yet reached, ascending by First
+	markers  map[record.ProducerID]record.Offset // marker of each producer's last one that was reached
 }
 
 // aborted reports whether b belongs to an aborted transaction. Batches must be passed in offset order.
 func (f *abortFilter) aborted(b record.Batch) bool {
+	// Move the transactions that begin in or before b from upcoming to markers.
 	for ; len(f.upcoming) > 0 && f.upcoming[0].First <= b.LastOffset(); f.upcoming = f.upcoming[1:] {
 		if f.markers == nil {
 			f.markers = map[record.ProducerID]record.Offset{}
 		}
 		f.markers[f.upcoming[0].Producer] = f.upcoming[0].Marker
 	}
+	// A producer without an aborted transaction has the marker offset 0, which no batch is below.
 	return b.Transactional() && b.BaseOffset() < f.markers[b.ProducerID()]
 }

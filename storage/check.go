@@ -55,6 +55,8 @@ func (c *checker) run() error {
 			return err
 		}
 	}
+	// After a clean shutdown the marker names the journal's last group, so a journal that ends earlier is
+	// corrupt.
 	from := journal.From{Durable: mark.quorum, Exact: clean}
 	_, err = journal.Scan(c.s.fs, quorumDir, from, func(journal.Group) error { return nil })
 	if err := c.note(err); err != nil {
@@ -66,6 +68,7 @@ func (c *checker) run() error {
 		return c.note(&DamageError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
 	}
 	r, err := replayReadOnly(c.s.fs)
+	// r is nil without an error if the directory has no store yet.
 	if r == nil || err != nil {
 		return c.note(err)
 	}
@@ -79,12 +82,14 @@ func (c *checker) run() error {
 
 // log checks one replayed log. A log that recovery would take offline gives a single finding.
 func (c *checker) log(l *replayed) error {
-	// A salvage marks a log that may have lost records. The mark's Pos field holds flags.
+	// A salvage, which rebuilds a corrupt store, marks each log that may have lost records. The log stays
+	// offline until an operator accepts the loss, which sets a flag in the mark's Pos field.
 	if d := l.marked(); d != nil && d.Pos&markAccepted == 0 {
 		return c.note(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.view.log, d.What)})
 	}
-	// A hole is a range of batches that the journal refers to but the segment lacks. It is not
-	// corruption if they were never synced (tailLost).
+	// A hole is a range of batches that the journal refers to but the segment lacks. It is not corruption
+	// if they were never synced (tailLost). Recovery then ends the log before the hole, and applies the log
+	// start offset that replay has postponed (l.raised).
 	if l.tailLost {
 		l.raise(l.raised)
 	} else if l.hole != nil {
@@ -95,6 +100,8 @@ func (c *checker) log(l *replayed) error {
 	}
 	for i := range l.view.parts() {
 		p := l.view.part(i)
+		// m says which index entries must be in the file, and which ones recovery would add. l.indexes has
+		// that only for the segments that replay has sealed or truncated.
 		m, ok := l.indexes[p.seg]
 		if !ok {
 			m = indexState{onFile: p.indexed, entries: p.pending}
@@ -109,8 +116,8 @@ func (c *checker) log(l *replayed) error {
 	return nil
 }
 
-// part checks a segment's index, and its batches up to those that recovery restores from the
-// journal.
+// part checks a segment's index, and its batches below the position verifyBelow. Those must be in the file,
+// whereas recovery restores the later ones from the journal.
 func (c *checker) part(p part, m indexState) error {
 	g := p.seg
 	f, err := g.open()
@@ -133,11 +140,14 @@ func (c *checker) part(p part, m indexState) error {
 			return err
 		}
 	}
+	// Add the entries that are not in the file, including the unfinished one for the last batches (p.run).
 	if entries = append(entries, m.entries...); p.run.batches > 0 {
 		entries = append(entries, p.run.finished(p.size, p.maxTime))
 	}
 	end := int64(0)
 	for _, e := range entries {
+		// Each entry must begin where the previous one ends. If the index file is corrupt (err), entries
+		// are missing, and that has already been reported.
 		if e.pos != end && err == nil {
 			return &DamageError{File: g.indexName(), What: fmt.Sprintf("entry for position %d, want %d", e.pos, end)}
 		}
@@ -152,7 +162,7 @@ func (c *checker) part(p part, m indexState) error {
 	return c.batches(p)
 }
 
-// index reads the entries of an index file.
+// index reads the first n entries of an index file. On an error it also returns those before it.
 func (c *checker) index(g *segment, n int64) (entries []indexEntry, err error) {
 	if n == 0 {
 		return nil, nil

@@ -25,13 +25,14 @@ const (
 // A pendingCheckpoint is a checkpoint that has begun and is not durable yet. It holds the encoded
 // logs, the segments to sync before it is written, and the files to remove afterwards.
 type pendingCheckpoint struct {
-	payload  []byte
+	payload  []byte      // the contents of the checkpoint file
 	seq      journal.Seq // the first journal file to replay after it
-	dirty    []*segment
+	dirty    []*segment  // to sync before the checkpoint is written
 	obsolete []obsoleteFile
 	number   checkpointNumber
-	// deletesLogs is set if the removals must be durable. A deleted log's id may be used again with
-	// generation 0, and its old segments would then look newer than the new ones.
+	// deletesLogs is set if some obsolete files may belong to a deleted log, so that their removal must be
+	// durable. The log's id may be used again with file generation 0, and its old segments would then look
+	// newer than the new ones.
 	deletesLogs bool
 }
 
@@ -47,14 +48,16 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	s.mu.Lock()
 	abandoned := s.abandoned
 	s.mu.Unlock()
-	// The previous checkpoint hit a full disk. Free space by removing the obsolete files that recovery
-	// does not need.
+	// The previous checkpoint hit a full disk. Free space: reclaim removes the obsolete files that recovery
+	// does not need, and returns the others.
 	if abandoned != nil {
 		var err error
 		if abandoned.obsolete, err = s.reclaim(abandoned.obsolete); err != nil {
 			return s.failUnlessFull(err)
 		}
 	}
+	// Start a new journal file, so that the checkpoint supersedes whole files. If the disk is too full for
+	// that, free space for the next attempt.
 	if err := s.journal.Rotate(); err != nil {
 		if errors.Is(err, ErrNoSpace) {
 			var failed error
@@ -69,6 +72,8 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 			l.snapshot, l.snapshotEnd = snap.Data, l.view.end
 		}
 	}
+	// An unreadable log prevents the checkpoint, but obsolete files can still be removed. The result is
+	// nil unless that fails.
 	if s.hasUnreadableLog() {
 		var err error
 		s.obsolete, err = s.reclaim(s.obsolete)
@@ -84,10 +89,13 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Once a checkpoint has removed the files of a deleted log, their names may be used again.
+	// deletedGenerations keeps a re-created log from reusing the file names of a deleted one. If the
+	// previous checkpoint has finished, it has removed those files for the logs that were deleted before it
+	// began.
 	if s.finished {
 		maps.DeleteFunc(s.deletedGenerations, func(id LogID, g uint32) bool { return s.deletedAtCheckpoint[id] == g })
 	}
+	// Forget the logs whose unsynced appends a finished checkpoint has made durable.
 	maps.DeleteFunc(s.unsynced, func(_ LogID, until checkpointNumber) bool { return until <= s.lastFinished })
 	s.finished, s.deletedAtCheckpoint = false, maps.Clone(s.deletedGenerations)
 	c.deletesLogs = len(s.deletedGenerations) > 0
@@ -169,6 +177,7 @@ func (s *Store) finish(c *pendingCheckpoint) error {
 		return err
 	}
 	if err := s.journal.Recycle(c.seq); err != nil {
+		// The checkpoint is already durable and cannot be abandoned, so even a full disk is fatal here.
 		return hideNoSpace(err)
 	}
 	for _, f := range c.obsolete {
@@ -218,6 +227,7 @@ func (s *Store) Close(snapshots []Snapshot) error {
 		}
 	}
 	err := errors.Join(s.journal.Close(), s.quorum.Close())
+	// This is not a failure: it makes every later call return an error.
 	s.fail(errors.New("store closed"))
 	return err
 }

@@ -15,8 +15,8 @@ import (
 
 // A cleanMark is the clean-shutdown marker. It records where both journals end.
 type cleanMark struct {
-	journal uint64 // number of the last group
-	quorum  uint64
+	journal uint64 // number of the last group in the logs' journal
+	quorum  uint64 // the same for the metadata quorum's journal
 }
 
 func (c cleanMark) encode() []byte {
@@ -35,6 +35,8 @@ const (
 	checkpointVersion     = 4 // adds segment times and the compaction state
 )
 
+// encode encodes a checkpoint that includes everything journaled so far. The caller has just rotated the
+// journal, so replay starts at its current file.
 func (s *Store) encode() []byte {
 	return s.encodeAt(s.volume.interval, s.journal.Seq(), s.journal.Last())
 }
@@ -44,6 +46,7 @@ func (s *Store) encode() []byte {
 func (s *Store) encodeAt(interval int64, seq journal.Seq, last uint64) []byte {
 	b := encodeCheckpointHead(interval, seq, last, len(s.logs))
 	if s.upgraded {
+		// Overwrite the version, which is the first field.
 		binary.BigEndian.PutUint32(b, checkpointVersion)
 	}
 	for _, id := range s.sorted() {
@@ -55,7 +58,8 @@ func (s *Store) encodeAt(interval int64, seq journal.Seq, last uint64) []byte {
 	return b
 }
 
-// appendCleanupState appends the fields that version 4 adds to a log.
+// appendCleanupState appends the fields that version 4 adds to a log: its compaction state, and the times
+// of each segment, the active one last.
 func (l *Log) appendCleanupState(b []byte) []byte {
 	b = l.view.compaction.appendTo(b)
 	for i := range l.view.parts() {
@@ -84,8 +88,9 @@ func (l *Log) appendTo(b []byte) []byte {
 	u64(int64(v.start))
 	u64(int64(v.end))
 	u32(v.generation)
-	// One field holds either the mark of a salvage or the log's corruption. An incomplete log is stored
-	// as intact, because every Open detects its missing bytes again.
+	// One field holds either the log's corruption, or the mark by which a salvage says that the log may
+	// have lost records. A log whose files only lack bytes (incomplete) is stored as intact, because every
+	// Open detects that again.
 	damage := l.marked()
 	if damage == nil && !v.incomplete {
 		damage = v.damage
@@ -107,6 +112,8 @@ func (l *Log) appendTo(b []byte) []byte {
 		u64(g.entries)
 		u64(int64(g.maxTime))
 	}
+	// The active segment, followed by its index entries that are not in the index file: the finished ones
+	// (pending) and the unfinished one (run).
 	u64(int64(v.active.base))
 	u32(v.active.generation)
 	u64(v.size)
@@ -125,6 +132,7 @@ func (l *Log) appendTo(b []byte) []byte {
 		u32(uint32(e.Epoch))
 		u64(int64(e.Start))
 	}
+	// The latest partition snapshot, and then the one at the log start offset.
 	u64(int64(l.snapshotEnd))
 	if l.snapshot == nil {
 		b = append(b, 0)
@@ -138,9 +146,9 @@ func (l *Log) appendTo(b []byte) []byte {
 
 // A decodedCheckpoint is the contents of the checkpoint file.
 type decodedCheckpoint struct {
-	interval int64
-	seq      journal.Seq
-	last     uint64 // number of the last journal group that it includes
+	interval int64       // minimum bytes per index entry
+	seq      journal.Seq // the journal file at which replay starts
+	last     uint64      // number of the last journal group that it includes
 	logs     []*Log
 }
 
@@ -150,6 +158,8 @@ type reader struct {
 	bad bool
 }
 
+// take consumes n bytes. If there are too few, it returns 8 to 16 zeros: enough for any integer, but never
+// an allocation of a corrupt length.
 func (r *reader) take(n int) []byte {
 	if n < 0 || n > len(r.b) {
 		r.b, r.bad = nil, true
@@ -184,6 +194,8 @@ func (s *Store) decode(b []byte) (decodedCheckpoint, error) {
 	return c, nil
 }
 
+// decodeLog is the inverse of Log.appendTo and appendCleanupState. It sets each segment's verifyBelow to
+// its size, so that the stored bytes are verified before they are first served.
 func (s *Store) decodeLog(r *reader, version uint32) *Log {
 	var id LogID
 	copy(id.Topic[:], r.take(16))
@@ -214,6 +226,7 @@ func (s *Store) decodeLog(r *reader, version uint32) *Log {
 		v.epochs = append(v.epochs, EpochStart{record.LeaderEpoch(r.u32()), record.Offset(r.u64())})
 	}
 	l := &Log{view: v, snapshotEnd: record.Offset(r.u64())}
+	// This reserved file name means that the field holds the mark of a salvage, not corruption.
 	if v.damage != nil && v.damage.File == markFile {
 		l.setMark(v.damage)
 		v.damage = nil

@@ -20,24 +20,26 @@ type Committed struct {
 
 // A stage holds the changes of one commit group to one log.
 type stage struct {
-	log     *Log
+	log     *Log      // the log, whose view becomes next once the group is written
 	prev    *logState // the log before the group
-	next    *logState
-	isNew   bool
-	durable bool // some write of the log must be durable
-	journal bool // some write of the log does not have SkipJournal
-	bytes   int64
+	next    *logState // the log after the group
+	isNew   bool      // the group creates the log
+	durable bool      // some write of the log must be durable
+	journal bool      // some write of the log does not have SkipJournal
+	bytes   int64     // total size of batches
 	batches []record.Batch
 	pieces  []piece
 	sealed  []sealedSegment
-	earlier []*segment // have unsynced extents, and are synced with the group
+	// earlier lists the segments in which previous groups have left batches that are neither synced nor
+	// copied to the journal. They are synced with this group.
+	earlier []*segment
 }
 
 // A piece is the consecutive batches of a stage that go to one segment.
 type piece struct {
 	seg      *segment
-	pos      int64
-	from, to int // indexes into stage.batches
+	pos      int64 // byte position of the first batch in seg
+	from, to int   // indexes into stage.batches
 	bytes    int64
 	file     vfs.File
 	// copy is the space for the batches in the journal group that is being built. It is nil for an
@@ -64,8 +66,8 @@ func (s *Store) Commit(writes []Write) []Committed {
 	return g.Finish()
 }
 
-// stageWrite adds a write to its log's stage and returns the stage's index. It rejects a write that
-// does not start at the log end offset.
+// stageWrite adds a write to its log's stage and returns the stage's position in stages. It rejects a write
+// that does not start at the log end offset. stages and index belong to the group; see stageOf.
 func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
 	i, err := s.stageOf(stages, index, w)
 	if err != nil {
@@ -75,6 +77,8 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	end := st.next.end
 	if st.isNew && len(st.batches) == 0 { // the first append sets the log start offset
 		end = w.Batches[0].BaseOffset()
+		// If an earlier first append hit a full disk, this one was queued behind it, and must not create
+		// the log without those offsets.
 		if at, ok := s.failedFirstAppends[w.Log]; ok && at != end {
 			assert.Reached("storage: append to a new log behind one that hit a full disk")
 			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, at, ErrNotNext)
@@ -90,6 +94,8 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		end = b.NextOffset()
 	}
 	n := st.next
+	// Batches that were copied from a compacted log bring its compaction state with them. The last argument
+	// says whether this log was empty.
 	n.compaction = n.compaction.Extended(w.Source, n.end, end, n.start == n.end)
 	st.durable = st.durable || !w.PageCache
 	st.journal = st.journal || !w.SkipJournal
@@ -106,7 +112,9 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	return i, nil
 }
 
-// stageOf returns the index of the stage for a write's log, adding one if necessary.
+// stageOf returns the position in stages of the stage for a write's log, adding one if necessary. It fails
+// if the log is corrupt. *index maps log ids to positions; it is nil until there are enough stages to need
+// it.
 func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
 	const few = 8 // up to this many stages, a linear search is cheaper than a map
 	all := *stages
@@ -129,6 +137,7 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 	if l != nil && l.view.damage != nil {
 		return 0, l.view.damage
 	}
+	// Reuse the stage of an earlier group if there is one, for the capacity of its slices.
 	if len(all) < cap(all) {
 		all = all[:len(all)+1]
 	} else {
@@ -137,6 +146,7 @@ func (s *Store) stageOf(stages *[]stage, index *map[LogID]int, w *Write) (int, e
 	st := &all[len(all)-1]
 	*st = stage{log: l, batches: st.batches[:0], pieces: st.pieces[:0], sealed: st.sealed[:0]}
 	if l == nil {
+		// This state is a placeholder until stageWrite knows the log's first offset.
 		st.next, st.isNew = newLogState(s.newSegment(w.Log, 0, 0)), true
 		st.log = &Log{view: st.next}
 	} else {
@@ -163,6 +173,7 @@ func (s *Store) stageBatch(st *stage, b record.Batch, w *Write) {
 		st.pieces = append(st.pieces, piece{seg: n.active, pos: n.size, from: len(st.batches), to: len(st.batches)})
 	}
 	n.add(b, n.active.interval)
+	// Record the time of the append in the segment, for retention and time-based rolling.
 	n.times.stamp(w.Now)
 	st.batches = append(st.batches, b)
 	p := &st.pieces[len(st.pieces)-1]
@@ -194,6 +205,8 @@ func (s *Store) undo(stages []stage) error {
 		st := &stages[i]
 		v := st.prev
 		for _, p := range st.pieces {
+			// The segment that was active before the group returns to its old size. The group has created
+			// any other, so that one is removed.
 			keep, entries := int64(0), int64(0)
 			if p.seg == v.active {
 				keep, entries = v.size, v.indexed
@@ -202,6 +215,8 @@ func (s *Store) undo(stages []stage) error {
 				return err
 			}
 		}
+		// If the first batch caused a roll, the old active segment has no piece, but its index may have
+		// grown.
 		for _, c := range st.sealed {
 			if c.seg == v.active {
 				if err := s.restoreSize(c.seg, v.size, v.indexed); err != nil {
@@ -213,8 +228,8 @@ func (s *Store) undo(stages []stage) error {
 	return nil
 }
 
-// restoreSize truncates a segment and its index to their earlier sizes, and removes a file that was
-// empty.
+// restoreSize truncates a segment to size bytes and its index to that many entries. It removes a file that
+// would become empty.
 func (s *Store) restoreSize(g *segment, size, entries int64) error {
 	if f := g.file.Load(); f != nil {
 		if size == 0 {

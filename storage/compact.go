@@ -1,5 +1,11 @@
 package storage
 
+// This file runs log compaction. A pass compacts one log once, in many short steps. It first reads the
+// segments that were not compacted before, to build the offset map: the latest offset of each key. It then
+// copies the records that are still needed from the sealed segments (the inputs) to new segments (the
+// outputs). Each finished output replaces its inputs in a swap; see Store.Swap. Package cleaner decides
+// which records to keep.
+
 import (
 	"errors"
 	"fmt"
@@ -16,11 +22,12 @@ type CompactionPlan struct {
 	// Limit bounds the pass to the sealed segments that end at or below it. Their
 	// records must be below the last stable offset.
 	Limit   record.Offset
-	Aborted AbortIndex
+	Aborted AbortIndex // the log's aborted transactions, whose records are removed
 	// PurgeLimit is the offset below which expired tombstones may be removed.
 	PurgeLimit record.Offset
 	Now        record.Timestamp
-	// DeleteRetentionMillis is how long tombstones stay after their first pass.
+	// DeleteRetentionMillis is how long a tombstone stays after the first pass that finds it. Kafka:
+	// delete.retention.ms.
 	DeleteRetentionMillis int64
 	// KeepHeaders lists, in ascending order, the base offsets of batches whose
 	// header must stay because producer state is rebuilt from it.
@@ -51,12 +58,12 @@ type pass struct {
 	inputs   []*segment // sealed segments below the limit
 	next     int        // index of the input being read
 	scanner  segmentScanner
-	dirty    bool // some input has not been compacted before
-	indexing bool // the first phase
-	output   *segmentWriter
-	buffer   []byte // for the next output
-	ready    *swap  // waits for Store.Swap
-	progress CompactionProgress
+	dirty    bool               // some input has not been compacted before
+	indexing bool               // the pass is in its first phase
+	output   *segmentWriter     // the segment being written, or nil
+	buffer   []byte             // the write buffer of the previous output, for reuse
+	ready    *swap              // a finished output that waits for Store.Swap, or nil
+	progress CompactionProgress // of the current step
 }
 
 const (
@@ -109,6 +116,8 @@ func (s *Store) StopCompaction() error {
 	return s.abortPass()
 }
 
+// abortPass ends the current pass, if any, and removes its output. It fails the store only if that removal
+// fails.
 func (s *Store) abortPass() error {
 	p := s.pass
 	if s.pass = nil; p == nil {
@@ -124,6 +133,8 @@ func (s *Store) newPass(plan CompactionPlan) *pass {
 	if v == nil {
 		return p
 	}
+	// Collect the inputs. The first phase starts at the first one that is not wholly compacted, so p.next
+	// skips those that end at or below the offset Clean.
 	for _, g := range v.segments {
 		if g.next > plan.Limit {
 			break
@@ -135,9 +146,12 @@ func (s *Store) newPass(plan CompactionPlan) *pass {
 	if len(p.inputs) == 0 {
 		return p
 	}
+	// [dirty, limit) is the part of the inputs that has not been compacted.
 	limit := p.inputs[len(p.inputs)-1].next
 	dirty := min(max(v.compaction.Clean, p.inputs[0].base), limit)
 	p.dirty = dirty < limit
+	// Horizon is the time at which the tombstones that this pass finds first will expire. It is at least 1,
+	// because a segment stores 0 for none.
 	p.cleaner.Reset(cleaner.Options{
 		Dirty: dirty, Limit: limit, PurgeLimit: min(plan.PurgeLimit, dirty),
 		Now: plan.Now, Horizon: max(1, plan.Now+record.Timestamp(min(plan.DeleteRetentionMillis, maxHorizonMillis))),
@@ -146,8 +160,8 @@ func (s *Store) newPass(plan CompactionPlan) *pass {
 	return p
 }
 
-// step reads up to buffersPerStep buffers of input. It stops early when an output is ready to be swapped
-// in.
+// step reads up to buffersPerStep buffers of input, and sets p.progress. It stops early when an output is
+// ready to be swapped in.
 func (p *pass) step() error {
 	p.progress = CompactionProgress{}
 	for p.ready == nil && p.progress.ReadBytes < buffersPerStep*p.plan.BufferBytes && (p.indexing || p.more()) {
@@ -158,8 +172,9 @@ func (p *pass) step() error {
 			err = p.rewrite()
 		}
 		if errors.Is(err, ErrGone) {
-			// If the log start has passed this segment, the rest of the pass is still
-			// valid. After a truncation Swap rejects it.
+			// The input was removed from the log, so skip it and drop the unfinished output. If retention
+			// has removed it, the rest of the pass is still valid. If a truncation has, Swap will reject
+			// the pass.
 			assert.Reached("storage: segment deleted during compaction")
 			p.advance()
 			err = p.discardOutput()
@@ -170,13 +185,15 @@ func (p *pass) step() error {
 	}
 	p.progress.Swap, p.progress.Done = p.ready != nil, !p.indexing && !p.more()
 	if p.output != nil && p.ready == nil {
-		// A backlog of dirty pages would delay the journal's syncs.
+		// Sync the unfinished output after every step, because a backlog of dirty pages would delay the
+		// journal's syncs.
 		return p.output.syncWritten()
 	}
 	return nil
 }
 
-// more reports whether the current phase has input left.
+// more reports whether the current phase has input left. cleaner.End is the offset below which the pass
+// compacts: the end of the last input, or lower if the offset map has filled up.
 func (p *pass) more() bool { return p.next < len(p.inputs) && p.inputs[p.next].base < p.cleaner.End() }
 
 func (p *pass) advance() {
@@ -184,7 +201,8 @@ func (p *pass) advance() {
 	p.scanner.close()
 }
 
-// read passes the next buffer of the current input to f, batch by batch.
+// read passes the next buffer of the current input to f, batch by batch, and tells f whether each batch
+// belongs to an aborted transaction.
 func (p *pass) read(f func(b record.Batch, aborted bool) error) error {
 	if !p.scanner.isOpen() {
 		p.scanner.open(p.plan.View.s.part(p.next))
@@ -211,8 +229,8 @@ func (p *pass) read(f func(b record.Batch, aborted bool) error) error {
 	return err
 }
 
-// unreadable classifies an error in reading the input, which never affects the
-// rest of the store.
+// unreadable wraps an error of reading or decoding the input in ErrUnread, so that it does not fail the
+// store. It passes nil, ErrGone and a *DamageError through.
 func unreadable(err error) error {
 	if err == nil || errors.Is(err, ErrGone) || errors.As(err, new(*DamageError)) {
 		return err
@@ -222,7 +240,8 @@ func unreadable(err error) error {
 
 // index adds the next buffer of input to the offset map.
 func (p *pass) index() error {
-	// The first phase ends when all input is indexed or the offset map is full.
+	// The first phase ends when all input is indexed, or when a full offset map has lowered cleaner.End.
+	// The second phase starts again at the first input.
 	if !p.more() || p.cleaner.End() < p.inputs[len(p.inputs)-1].next {
 		p.indexing, p.next = false, 0
 		p.scanner.close()
@@ -239,6 +258,7 @@ func (p *pass) index() error {
 func (p *pass) rewrite() error {
 	in := p.inputs[p.next]
 	if p.output == nil {
+		// expired is set if the segment has a tombstone or marker whose delete horizon has passed.
 		expired := in.times.horizon != 0 && in.times.horizon <= p.plan.Now
 		// Skip a segment that has nothing to remove and is too large to be worth merging.
 		if !p.dirty && !expired && in.size >= p.plan.SegmentBytes/2 {
@@ -257,6 +277,8 @@ func (p *pass) rewrite() error {
 	if err != nil || !p.scanner.done() {
 		return err
 	}
+	// The input is finished. The output inherits its newest timestamp, for retention, and then either
+	// continues with the next input or is finished too.
 	p.output.consumed(in)
 	if p.advance(); p.more() && p.merges(p.inputs[p.next]) {
 		assert.Reached("storage: segments merged by compaction")
@@ -265,7 +287,9 @@ func (p *pass) rewrite() error {
 	return p.finishOutput(in)
 }
 
-// merges reports whether the next input goes to the current output.
+// merges reports whether the next input goes to the current output. The output must be less than half full
+// or have room for the whole input, and the two must span at most MergeMillis. Positions and relative
+// offsets in the result must also fit in 31 bits.
 func (p *pass) merges(in *segment) bool {
 	out := p.output.state
 	small := out.size < p.plan.SegmentBytes/2 || out.size+in.size <= p.plan.SegmentBytes
@@ -273,7 +297,9 @@ func (p *pass) merges(in *segment) bool {
 	return small && recent && out.size+in.size <= math.MaxInt32 && in.next-out.start <= maxDelta
 }
 
-// finishOutput prepares the swap of the current output, whose last input is last.
+// finishOutput completes the current output, whose last input is last, and sets p.ready if a swap is
+// needed. An output that only repeats its input is discarded. The last swap of a pass is needed even then,
+// because it records that the log is compacted up to cleaner.End.
 func (p *pass) finishOutput(last *segment) (err error) {
 	sw := &swap{last: last, generation: p.plan.View.s.generation}
 	sw.state = Compaction{Purged: p.cleaner.Purged(), Reach: p.cleaner.End()}
@@ -299,6 +325,8 @@ func (p *pass) discardOutput() error {
 	return nil
 }
 
+// takeOutput detaches the current output from the pass and returns it, or nil. It keeps the write buffer
+// for the next output.
 func (p *pass) takeOutput() *segmentWriter {
 	w := p.output
 	if p.output = nil; w != nil {

@@ -8,13 +8,13 @@ import "github.com/pawlbroker/pawl/storage/record"
 // Invariant: Purged is at most Clean and at most the log end. Clean and Reach exceed the log end
 // while a follower is copying a compacted log.
 type Compaction struct {
-	// Clean is the offset below which no record supersedes a record of this log,
-	// and no data batch is transactional.
+	// Clean is the offset below which compaction is complete: no record below it supersedes an older record
+	// of this log, and no data batch below it is still transactional.
 	Clean record.Offset
 	// Purged is the offset below which expired tombstones and markers may be missing.
 	Purged record.Offset
-	// Reach is the offset below which records may have caused removals. Truncating
-	// below it loses keys whose older values are gone.
+	// Reach is the offset below which records may have superseded older ones that compaction then removed.
+	// Truncating below it may lose a key altogether, because its older values are gone.
 	Reach record.Offset
 }
 
@@ -26,9 +26,10 @@ func (v View) Compaction() Compaction {
 	return v.s.compaction
 }
 
-// MissesTombstones reports whether a log that is not empty and ends at end may
-// hold a key whose tombstone the source no longer has. Continuing the log from
-// that source would resurrect the key.
+// MissesTombstones reports whether a follower could miss a tombstone by continuing its log from a replica
+// whose compaction state is source. The follower's log has the state c, is not empty, and ends at end. It
+// has received the tombstones below end and applied those below c.Clean. If the source has purged a later
+// one, the deleted key would stay in the follower's log forever.
 func (c Compaction) MissesTombstones(source Compaction, end record.Offset) bool {
 	return source.Purged > max(end, c.Clean)
 }
@@ -37,6 +38,8 @@ func (c Compaction) MissesTombstones(source Compaction, end record.Offset) bool 
 // from a replica whose compaction state is source. The log inherits the removals that affect the copied
 // range, and stays clean only as far as both logs are. empty says that the log had no records before.
 func (c Compaction) Extended(source Compaction, from, to record.Offset, empty bool) Compaction {
+	// The copied records from source.Clean on have not been compacted, so Clean cannot exceed that offset,
+	// or from if that is higher. An empty log has no records of its own to limit it further.
 	if empty {
 		c = Compaction{Clean: source.Clean}
 	}
@@ -55,7 +58,8 @@ func (c Compaction) truncated(end record.Offset) Compaction {
 	return Compaction{Clean: min(c.Clean, end), Purged: min(c.Purged, end), Reach: min(c.Reach, end)}
 }
 
-// merged returns the state after a compaction pass has achieved other.
+// merged returns the state after a compaction pass. other holds the offsets that the pass has reached, and
+// zero for those that it has not advanced.
 func (c Compaction) merged(other Compaction) Compaction {
 	return Compaction{Clean: max(c.Clean, other.Clean), Purged: max(c.Purged, other.Purged), Reach: max(c.Reach, other.Reach)}
 }

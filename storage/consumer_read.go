@@ -5,21 +5,24 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// MayHaveGaps reports whether compaction may have left empty batches from offset on.
+// MayHaveGaps reports whether the log may have gap batches from offset on. A gap batch has no records, and
+// stands for offsets that compaction has removed.
 func (v View) MayHaveGaps(offset record.Offset) bool { return offset < v.Compaction().Reach }
 
-// ReadForConsumer is Read with the aborted transactions of the region.
+// ReadForConsumer is Read for a consumer's fetch. It also returns the aborted transactions that may have
+// records in the region, according to ix. A read_uncommitted fetch passes the zero ix.
 //
-// Several clients fail on consecutive empty batches, or on a response without
-// records. So the region starts at the first batch with records and ends before
-// the second empty batch in a row. If no records are left it is the last batch,
-// which moves the consumer to the limit.
+// Several clients fail on consecutive empty batches, or on a response without records. So the region starts
+// at the first batch with records, and ends before the second empty batch in a row. If all batches below
+// limit are empty, the region is the last of them, which advances the consumer past them all.
 func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix AbortIndex) (r Region, aborted []AbortedTxn, err error) {
 	if v.MayHaveGaps(from) && from >= v.Start() {
 		if from, limit, err = v.s.avoidGaps(from, limit, maxBytes); err != nil {
 			return Region{}, nil, err
 		}
 	}
+	// Return at once if the read has failed or found nothing, or if no transaction was aborted from here
+	// on: ix lists none, and has evicted none (ScanBelow).
 	if r, err = v.Read(from, limit, maxBytes); r.Len == 0 || len(ix.from(from)) == 0 && from >= ix.ScanBelow {
 		return r, nil, err
 	}
@@ -36,6 +39,9 @@ func (v View) ReadForConsumer(from, limit record.Offset, maxBytes int64, ix Abor
 
 // avoidGaps narrows the range of a read as ReadForConsumer describes.
 func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.Offset, record.Offset, error) {
+	// begun is set once a batch with records has been found, and afterEmpty if the previous batch was
+	// empty. The scan reads only headers, and stops where Read would: at limit, at maxBytes or at the end
+	// of a segment.
 	begun, afterEmpty, segmentEnd := false, false, limit
 	err := s.each(from, false, func(b record.Batch) (bool, error) {
 		empty := b.Count() == 0
@@ -43,6 +49,7 @@ func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.
 		case b.NextOffset() > limit:
 			return false, nil
 		case !begun:
+			// Move the start of the read up to this batch, and go on if it is empty.
 			if from = max(from, b.BaseOffset()); empty {
 				assert.Reached("storage: empty batch skipped for a consumer")
 				return true, nil
@@ -63,7 +70,8 @@ func (s *logState) avoidGaps(from, limit record.Offset, maxBytes int64) (record.
 // byte position pos. It reads only the index, so the bound is the end of an index entry's range.
 func (p part) offsetAfter(pos int64, limit record.Offset) (record.Offset, error) {
 	ix := p.reader()
-	// Entry before+1 holds the last byte before pos, so entry before+2 starts after those batches.
+	// before is the last index entry whose batches end before pos, or -1. Entry before+1 then holds the
+	// last byte before pos, so entry before+2 is the first that starts after those batches.
 	before, err := ix.lastWithin(0, pos-1, p.next)
 	if err != nil || before+2 >= ix.total() {
 		return min(p.next, limit), err

@@ -115,6 +115,7 @@ func describeRecord(b []byte) string {
 	case kindDelete:
 		return fmt.Sprintf("delete log=%s", r.log)
 	}
+	// The only remaining kind is kindStart.
 	return fmt.Sprintf("start log=%s offset=%d", r.log, r.offset)
 }
 
@@ -161,6 +162,7 @@ func describeCompacted(b record.Batch) (text string) {
 	if b.IsGap() {
 		return " gap"
 	}
+	// The batch has fewer records than offsets, so compaction has removed some.
 	if b.Count() <= b.LastOffsetDelta() {
 		text = fmt.Sprintf(" records=%d", b.Count())
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Edits collects changes to different logs and commits them with one sync, so
-// that the cost of a retention pass does not grow with the number of logs. No log
-// may occur twice, and nothing else may change the store before Commit.
+// Edits collects changes to different logs and commits them with one sync, so that applying retention to
+// many logs costs no more syncs than applying it to one. Each call of an editing method adds one result to
+// those that Commit returns. No log may occur twice, and nothing else may change the store before Commit.
 type Edits struct {
 	s       *Store
-	records []logRecord
+	records []logRecord // for the journal
 	results []Committed
 	apply   []func() View // one per result; nil if there is nothing to change
-	syncs   segmentSyncs  // must precede the records
+	syncs   segmentSyncs  // segments that must be synced before the records are journaled
 }
 
 // Edit starts a set of changes.
@@ -41,6 +41,8 @@ func (e *Edits) Commit() []Committed {
 	if err == nil && len(e.records) > 0 {
 		err = e.s.failUnlessFull(e.s.syncAndCommitRecords(&e.syncs, e.records...))
 	}
+	// If the store had already failed, every edit gets that error. If only this commit has failed, the
+	// edits that needed no change keep their results.
 	for i, apply := range e.apply {
 		switch {
 		case failed != nil || err != nil && apply != nil:
@@ -86,9 +88,9 @@ func (e *Edits) Delete(id LogID) {
 	}, logRecord{kind: kindDelete, place: place{log: id}})
 }
 
-// RaiseStart advances the log start offset and drops the segments wholly below it, including the
-// active one. deleted is the partition snapshot at start, which recovery needs because it can no
-// longer read the earlier batches.
+// RaiseStart advances the log start offset and drops the segments wholly below it, including the active
+// one. deleted is the partition snapshot (the producer state) at start, which recovery needs because it can
+// no longer read the earlier batches.
 func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 	l := e.log(id)
 	switch {
@@ -101,10 +103,13 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, deleted []byte) {
 		e.unchanged(View{l.view}, nil)
 		return
 	}
-	e.syncs.add(e.s, l.view, start) // otherwise the log could be recovered with its end below start
+	// Sync the batches below start that are only in the page cache. Otherwise a crash could leave the log
+	// with its end below its start.
+	e.syncs.add(e.s, l.view, start)
 	records := []logRecord{{kind: kindStart, place: place{log: id}, offset: start, deleted: deleted}}
 	after, dropped := l.view.raised(start)
-	// Every record is deleted. Truncating at the log end replaces the active segment with an empty one.
+	// Every record is deleted. Truncating at the log end replaces the active segment with an empty one,
+	// which has the next generation so that its file name is new.
 	if start == after.end && after.size > 0 {
 		restart := logRecord{kind: kindTruncate, place: place{log: id}, offset: start, next: after.generation + 1}
 		var active []*segment
@@ -128,6 +133,8 @@ func (e *Edits) Roll(id LogID) {
 		e.unchanged(View{l.view}, nil)
 		return
 	}
+	// Complete the segment's index now, so that a full disk cannot interrupt the roll once it is committed.
+	// finishRun adds the entry for the last batches to those that are not in the file (pending).
 	after := *l.view
 	after.finishRun()
 	// Entries beyond those that the log counts are harmless if the roll fails.
@@ -138,6 +145,7 @@ func (e *Edits) Roll(id LogID) {
 	e.change(func() View {
 		assert.Reached("storage: idle segment rolled")
 		after.roll(s.newSegment(id, after.end, after.generation))
+		// A kindRoll record belongs to the newest format, so checkpoints use that from now on.
 		l.view, s.upgraded = &after, true
 		return View{l.view}
 	}, logRecord{kind: kindRoll, place: place{id, after.end, after.generation, 0}})
@@ -158,7 +166,8 @@ func (s *Store) RaiseStart(id LogID, start record.Offset, deleted []byte) (View,
 	return result.View, result.Err
 }
 
-// raised returns the log after its start offset has advanced.
+// raised returns the log after its start offset has advanced, and the sealed segments that are then wholly
+// below it. It does not change s.
 func (s *logState) raised(start record.Offset) (after *logState, dropped []*segment) {
 	if start <= s.start {
 		return s, nil

@@ -14,7 +14,7 @@ import (
 type Export struct {
 	View View // zero for an unknown log
 
-	snapshot, deleted []byte
+	snapshot, deleted []byte // the partition snapshots at snapshotEnd and at the log start offset
 	snapshotEnd       record.Offset
 }
 
@@ -59,6 +59,8 @@ func (v View) ReadBatches(from record.Offset, maxBytes int64) ([]record.Batch, e
 	var batches []record.Batch
 	for rest := buf; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
+		// The CRC does not cover the base offset, so check it here. The first batch must contain from, and
+		// each later one must start exactly where the previous one ends.
 		if err == nil && (b.BaseOffset() > from || b.NextOffset() <= from || len(batches) > 0 && b.BaseOffset() != from) {
 			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, from)
 		}

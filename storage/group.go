@@ -28,21 +28,21 @@ import (
 // durable, or the store fails.
 type Group struct {
 	s      *Store
-	stages []stage
-	which  []int // index of each write's stage
-	out    []Committed
-	draft  journal.Draft
+	stages []stage       // the changes to each log
+	which  []int         // index of each write's stage
+	out    []Committed   // the result of each write
+	draft  journal.Draft // the group's journal records, not yet appended
 
 	large      []vfs.File // segments to sync before the journal may refer to them
 	syncDir    bool       // the logs directory must be synced with them
 	durable    bool       // some write must be durable
 	room       int64      // upper bound of its size in the journal, in bytes
 	early      bool       // see the type's comment
-	empty      bool       // nothing is left to write
+	empty      bool       // it has nothing to journal: no write was accepted, or the group has failed
 	rolledBack bool       // guarded by Store.begin
 
 	synced   atomic.Bool // the files in large are durable
-	finished bool        // an earlier group's Finish has journaled it; used only by Finish
+	finished bool        // an earlier group's Finish has journaled and synced it; used only by Finish
 }
 
 // inFlightGroups is the queue of groups between Begin and the end of Finish.
@@ -52,6 +52,7 @@ type inFlightGroups struct {
 	spare  sync.Pool // of *Group; a pool lets an idle store release their buffers
 }
 
+// take returns an unused Group, recycled if possible. It does not change the queue.
 func (f *inFlightGroups) take() *Group {
 	if g, ok := f.spare.Get().(*Group); ok {
 		return g
@@ -115,6 +116,7 @@ func (s *Store) Begin(writes []Write) *Group {
 		g.reject(err)
 		return g
 	}
+	// stageWrite works out each log's next state in memory. index is its lookup table for g.stages.
 	var index map[LogID]int
 	for i := range writes {
 		at, err := s.stageWrite(&g.stages, &index, &writes[i])
@@ -122,11 +124,14 @@ func (s *Store) Begin(writes []Write) *Group {
 		g.out[i].Err = err
 		g.durable = g.durable || err == nil && !writes[i].PageCache
 	}
+	// Write the segments and build g.draft. On a full disk, write has removed its bytes again.
 	if err := g.write(); err != nil {
 		g.noteFailedFirstAppends()
 		g.reject(err)
 		return g
 	}
+	// Install the new states before they are durable, so that the next group can build on them. A stage
+	// without pieces had all its writes rejected.
 	for i := range g.stages {
 		if st := &g.stages[i]; len(st.pieces) > 0 {
 			st.log.view = st.next
@@ -173,7 +178,8 @@ func (g *Group) reject(err error) {
 	}
 }
 
-// Large reports whether SyncSegments has any files to sync.
+// Large reports whether SyncSegments has any files to sync. A large append is synced in its segment instead
+// of being copied to the journal; see Config.LargeAppend.
 func (g *Group) Large() bool { return len(g.large) > 0 && !g.empty }
 
 // SyncSegments syncs the segments of the group's large appends together. It may run concurrently
@@ -200,6 +206,7 @@ func (g *Group) Finish() []Committed {
 	if err := g.finish(); err != nil {
 		g.reject(err)
 	}
+	// The group is recycled, and must not keep batches, segments or logs alive.
 	for i := range g.stages {
 		st := &g.stages[i]
 		clear(st.batches)
@@ -231,6 +238,8 @@ func (g *Group) finish() error {
 		return fmt.Errorf("an earlier commit group failed: %w", ErrNoSpace)
 	}
 	err := s.journal.Append(&g.draft)
+	// If a rollback would include an early group, a full disk is fatal. hideNoSpace keeps the caller from
+	// treating it as harmless.
 	if errors.Is(err, ErrNoSpace) && s.inFlight.early() {
 		return s.fail(fmt.Errorf("commit group already visible to followers failed: %w", hideNoSpace(err)))
 	}
@@ -247,6 +256,7 @@ func (g *Group) finish() error {
 	if err == nil && g.durable {
 		err = s.journal.Sync()
 	}
+	// fail returns nil, and does nothing, if err is nil.
 	return s.fail(err)
 }
 
@@ -272,7 +282,8 @@ func (g *Group) appendReadyGroups() error {
 	return nil
 }
 
-// rollBack undoes a group and all later ones, newest first.
+// rollBack undoes every group in flight, newest first, in memory and in the segments. oldest is the one
+// whose journal append has failed. The others stay queued, and their Finish returns ErrNoSpace.
 func (s *Store) rollBack(oldest *Group) error {
 	s.begin.Lock()
 	defer s.begin.Unlock()
@@ -289,7 +300,9 @@ func (s *Store) rollBack(oldest *Group) error {
 		for i := range g.stages {
 			st := &g.stages[i]
 			st.log.view = st.prev
-			for _, seg := range st.earlier { // no record will prove their sync
+			// The group was to sync these segments for earlier appends with pawl.flush=os. Its journal
+			// records would have been the proof of that, so they count as unsynced again.
+			for _, seg := range st.earlier {
 				s.markUnsynced(seg)
 			}
 			if st.isNew && len(st.pieces) > 0 {

@@ -25,8 +25,9 @@ const (
 var joinBuffers = sync.Pool{New: func() any { return new([joinBytes]byte) }}
 
 // kind returns the kind of journal record for the stage. Batches are normally copied into the journal
-// (kindBatches). A durable append of at least largeBytes is synced in its segment instead, and the
-// journal records only its position (kindExtent). kindUnsynced is an extent that is not synced.
+// (kindBatches). A durable append of at least largeBytes is synced in its segment instead, and the journal
+// records only its position, which is called an extent (kindExtent). If every write has PageCache and
+// SkipJournal, the stage gets an extent without the sync (kindUnsynced).
 func (st *stage) kind(largeBytes int64) byte {
 	switch {
 	case !st.durable && !st.journal:
@@ -50,7 +51,9 @@ func (st *stage) journalBytes(largeBytes int64) (n int) {
 	return n
 }
 
-// write writes the stages to their segments and drafts the journal's group.
+// write writes the stages to their segments and builds the group's journal records in g.draft. It sets
+// g.empty if there is nothing to write. On ErrNoSpace it removes what it has written; any other error fails
+// the store.
 func (g *Group) write() error {
 	size := 0
 	g.empty = true
@@ -75,8 +78,8 @@ func (g *Group) write() error {
 	return g.s.failUnlessFull(err)
 }
 
-// writeStages does the bookkeeping in order, and copies the batches of different logs
-// in parallel.
+// writeStages drafts the journal records of each stage, writes the batches, and then writes the indexes.
+// Only the second step runs in parallel for different logs, because the others change the store.
 func (s *Store) writeStages(g *Group) error {
 	work := int64(0)
 	for i := range g.stages {
@@ -93,6 +96,8 @@ func (s *Store) writeStages(g *Group) error {
 			return err
 		}
 	}
+	// g.large lists the segments to sync before the journal. A new one survives a crash only if its
+	// directory is synced too.
 	if len(g.large) > 0 && s.logsDirDirty {
 		g.syncDir, s.logsDirDirty = true, false
 	}
@@ -121,12 +126,15 @@ func (s *Store) draftStage(g *Group, st *stage) error {
 		if kind == kindBatches {
 			rec := g.draft.Add(placeHead + int(p.bytes))
 			putPlace(rec, kindBatches, at)
+			// Only reserve the space. piece.write copies the batches into it.
 			p.copy = rec[placeHead:]
 			continue
 		}
 		if kind == kindExtent {
 			g.large = append(g.large, p.file)
 		}
+		// Replay reads an extent from its segment, so the file must stay until the next checkpoint is
+		// durable.
 		p.seg.neededUntil = s.lastBegun + 1
 		batches := st.batches[p.from:p.to]
 		r := logRecord{kind: kind, place: at, len: p.bytes, first: batches[0].BaseOffset(),
@@ -134,6 +142,7 @@ func (s *Store) draftStage(g *Group, st *stage) error {
 		copy(g.draft.Add(extentSize), r.encode())
 	}
 	if c := st.next.compaction; c != st.prev.compaction {
+		// Only the newest checkpoint format can store a compaction state.
 		s.upgraded = true
 		copy(g.draft.Add(compactionSize), logRecord{kind: kindCompaction, place: place{log: st.next.log}, compaction: c}.encode())
 	}
@@ -166,6 +175,8 @@ func (g *Group) writeStage(i int) error {
 	return nil
 }
 
+// write writes batches to the piece's segment, and to its space in the journal group if it has any. Small
+// batches are joined in a buffer, to save write calls.
 func (p *piece) write(batches []record.Batch) error {
 	if p.copy != nil {
 		join(p.copy[:0], batches)

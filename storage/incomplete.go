@@ -10,7 +10,8 @@ import (
 // missing, or an index is short or missing and cannot be rebuilt. It is offline like any corrupt
 // log, until Store.Patch begins to restore it from another replica.
 
-// noteLost records that a segment's files lack bytes. All its bytes must be verified before use.
+// noteLost records that a segment's files lack bytes. All its bytes must then be verified before they are
+// served, so it also clears the log's tail, from which View.Find would serve batches without that check.
 func (l *replayed) noteLost(p part, cause error) {
 	if l.lost == nil {
 		l.lost = cause
@@ -21,10 +22,12 @@ func (l *replayed) noteLost(p part, cause error) {
 	}
 }
 
-// markIncomplete takes a log with lost bytes offline. The log counts as corrupt instead of incomplete if
-// the rest of recovery would have to read its segments, or if a salvage has marked it. Recovery reads
-// segments if there are unsynced appends, or if the partition snapshot is older than the batches that
-// replay has collected.
+// markIncomplete takes the log offline if noteLost was called and it has no other damage. The log counts as
+// incomplete, and so as repairable, only if all of these hold:
+//   - No salvage has marked it as having lost records.
+//   - It has no unsynced appends (pawl.flush=os), lost or not, which recovery would have to read.
+//   - Its producer state follows from the partition snapshot and the batches that replay has collected,
+//     which begin at afterFrom. An older snapshot would require reading the segments.
 func (l *replayed) markIncomplete() {
 	if l.lost == nil || l.view.damage != nil {
 		return
@@ -40,14 +43,15 @@ func (l *replayed) keepsFile(base record.Offset) bool {
 	return !l.view.incomplete || slices.ContainsFunc(l.lostParts, func(p part) bool { return p.seg.base <= base && base < p.next })
 }
 
-// dropKeptFiles schedules the removal of the files that were kept for a segment that is now
-// repaired.
+// dropKeptFiles schedules the removal of the unreferenced files that recovery has kept (see keepsFile) for
+// the offsets of the segment g, which is now repaired.
 func (s *Store) dropKeptFiles(g *segment) {
 	kept := slices.DeleteFunc(s.keptFiles[g.log], func(name string) bool {
 		_, at, _, _, _ := parseSegmentName(base(name))
 		if at < g.base || at >= g.next {
 			return false
 		}
+		// Replay may read the file until checkpoint 1, the first of this process, is durable.
 		s.obsolete = append(s.obsolete, obsoleteFile{name, 1})
 		return true
 	})

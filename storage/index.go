@@ -10,18 +10,17 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// An indexEntry describes a run: the consecutive batches of a segment that share one entry of its
-// index.
+// An indexEntry describes a run: the consecutive batches of a segment that share one entry of its index.
 //
-// Its checksum covers each batch's frame, and so protects the base offset, length and leader epoch,
-// which the batch's own CRC omits.
+// It holds a checksum of the batches' frames. A frame is the first 21 bytes of a batch, which the batch's
+// own CRC does not cover: the base offset, length, leader epoch, magic and that CRC.
 type indexEntry struct {
 	first   record.Offset    // base offset of the run's first batch
 	pos     int64            // of that batch, in bytes
 	len     int64            // bytes of the run
 	maxTime record.Timestamp // greatest in the segment up to the run's end
-	batches uint32
-	frames  uint32 // CRC-32C of the batches' frames
+	batches uint32           // number of batches in the run
+	frames  uint32           // CRC-32C of the batches' frames
 }
 
 func (e indexEntry) end() int64 { return e.pos + e.len }
@@ -77,7 +76,8 @@ func encodeEntries(entries []indexEntry) []byte {
 	return b
 }
 
-// A run is the unfinished index entry that covers the last batches of a segment.
+// A run value accumulates the index entry for the last batches of a segment, until they fill the index
+// interval or the segment is sealed. Its fields are those of indexEntry.
 type run struct {
 	first   record.Offset
 	pos     int64
@@ -85,6 +85,7 @@ type run struct {
 	frames  uint32
 }
 
+// add adds a batch at the byte position pos. It reads only the header.
 func (r *run) add(b record.Batch, pos int64) {
 	if r.batches == 0 {
 		*r = run{first: b.BaseOffset(), pos: pos}

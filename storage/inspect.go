@@ -1,7 +1,11 @@
 package storage
 
-// The read-only half of range repair: Inspect locates damage, and ReadCopy reads the same
-// offsets on another replica. Store.Patch and Store.Rewrite put the copy into the log.
+// This file is the read-only half of repairing a corrupt range of a log from another replica. Inspect
+// locates the damage, and ReadCopy reads the same offsets on the other replica into a Copy. Store.Patch and
+// Store.Rewrite then put those batches into the log.
+//
+// A run is the consecutive batches that one index entry covers and checksums. A span (runSpan) is one run,
+// or several if their index entries are lost.
 
 import (
 	"path"
@@ -23,10 +27,11 @@ const (
 
 // RepairProgress is the result of one step of a repair.
 type RepairProgress struct {
-	// Next is where to continue if there is no damage, or if it cannot be repaired.
+	// Next is the offset at which the next Inspect should start if this range is intact, or if the caller
+	// gives up on repairing it.
 	Next record.Offset
-	// From and To are the offsets that must be copied from another replica. They are equal
-	// if only the index is damaged.
+	// [From, To) is the range of offsets that must be copied from another replica. It is empty if only the
+	// index is damaged.
 	From, To record.Offset
 	// Rewrite says that the segment must be replaced, using Store.Rewrite.
 	Rewrite bool
@@ -42,26 +47,32 @@ type RepairProgress struct {
 type Copy struct {
 	Batches    []byte
 	Compaction Compaction // of the source's log
-	// ReachEpoch is the source's leader epoch just below Compaction.Reach.
+	// ReachEpoch is the source's leader epoch at the offset Compaction.Reach-1. A replica with the same
+	// epoch there also has the records for which the source's compaction has removed older ones.
 	ReachEpoch record.LeaderEpoch
 }
 
 // OutOfService reports whether recovery found the log corrupt, and no Patch has followed.
 func (v View) OutOfService() bool { return v.s != nil && v.s.damage != nil }
 
-// Inspect verifies a part of one segment and its index, both in the page cache and on the
-// device. It starts at from, or at the position of near if that is not nil. Damage of any
-// kind is a *DamageError, which the result locates.
+// Inspect verifies about inspectBytes of one segment, and its index, first through the page cache and then
+// on the device. It starts at the offset from. If near is an earlier error about one of the log's segments,
+// it starts at the position of that error instead.
+//
+// If it finds damage, the error is a *DamageError, and the result says which offsets to copy and whether
+// the segment must be rewritten.
 func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, error) {
 	// pos is the byte position at which to start, or -1 to start at the offset from.
 	s, pos := v.s, int64(-1)
 	if s == nil {
 		return RepairProgress{Next: from}, nil
 	}
+	// An incomplete log only lacks bytes. With any other damage from recovery, the log's state is unknown.
 	if s.damage != nil && !s.incomplete {
 		return RepairProgress{Unrepairable: true}, s.damage
 	}
 	if near != nil {
+		// Ignore near unless it names a segment that is still part of the log.
 		if _, base, _, _, ok := parseSegmentName(path.Base(near.File)); ok && path.Base(s.find(base).seg.name()) == path.Base(near.File) {
 			from, pos = base, near.Pos
 		}
@@ -77,14 +88,17 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 	return progress, err
 }
 
-// inspect verifies about inspectBytes, starting at the offset from or the byte position pos, whichever
-// is later. It stops at the first corrupt run, which is the batches of one index entry.
+// inspect verifies about inspectBytes, starting at the offset from or the byte position pos, whichever is
+// later. It stops at the first corrupt span.
 func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progress RepairProgress, damage error) {
 	span, more := r.seek(from, pos), true
 	progress.From = max(span.first, s.start)
 	for first := span; more && span.pos-first.pos < inspectBytes; span, more = r.after(span) {
 		c := r.read(span)
 		if damage = c.damage; damage != nil {
+			// c.next is the offset after the span's intact batches. The damage cannot be overwritten in
+			// place if the file is short or unreadable or its index is corrupt (unwritable), or if it
+			// begins below the log start, where other replicas may have nothing to copy.
 			progress.From, progress.Rewrite = max(c.next, s.start), c.unwritable || c.next < s.start
 			progress.To = r.damagedUntil(span)
 			progress.Next = progress.To
@@ -94,20 +108,23 @@ func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progres
 			r.part.seg.clearCorrupt(span.pos, span.end())
 		}
 	}
+	// A failure is an error that says nothing about corruption, such as the removal of the segment.
 	if err := r.failure(); err != nil {
 		return RepairProgress{}, err
 	}
+	// If the batches are intact, there is nothing to copy. The index may still be corrupt.
 	if damage == nil {
 		progress.To, damage = progress.From, r.indexDamage
 	}
+	// A corrupt index is repaired only by a rewrite. That covers the whole segment, so Next is its end.
 	if progress.Rewrite = progress.Rewrite || r.indexDamage != nil; progress.Rewrite {
 		progress.Next = r.part.next
 	}
 	return progress, damage
 }
 
-// damagedUntil returns the end of the consecutive damaged spans from s on, or of as many
-// as fill a Copy.
+// damagedUntil returns the offset after the consecutive damaged spans from s on, or after as many as fill a
+// Copy. It stops at a span without an index entry, whose size is unknown.
 func (r *runReader) damagedUntil(s runSpan) record.Offset {
 	for first := s; s.indexed && s.end()-first.pos < copyBytes; {
 		next, more := r.after(s)
@@ -119,9 +136,9 @@ func (r *runReader) damagedUntil(s runSpan) record.Offset {
 	return s.next
 }
 
-// ReadCopy returns intact batches from the one that holds from, up to to or the size of a
-// Copy. It works on a log that is out of service. If damage ends the copy early, the error
-// is a *DamageError and the copy is still valid.
+// ReadCopy returns verified batches, starting with the one that holds from. It stops at the offset to, or
+// after about copyBytes. The Copy is empty if from is outside the log. ReadCopy works on a log that is out
+// of service. If it reaches damage, it returns the batches before that, together with a *DamageError.
 func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
 	s := v.s
 	if s == nil || from < s.start {
@@ -131,6 +148,7 @@ func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
 	var r *runReader
 	var span runSpan
 	for to = min(to, s.end); from < to && len(c.Batches) < copyBytes; {
+		// Go to the next span, which may be in the next segment.
 		if r == nil || from >= r.part.next {
 			r = s.newRunReader(s.find(from), cached)
 			span = r.seek(from, -1)
@@ -143,6 +161,7 @@ func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
 		}
 		for rest := content.intact; len(rest) > 0 && from < to; {
 			var b record.Batch
+			// The first span may begin before from. Peek cannot fail, because these bytes are verified.
 			if b, rest, _ = record.Peek(rest); b.NextOffset() <= from {
 				continue
 			}

@@ -9,13 +9,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// journalStart returns where replay begins, and what is known of the journal beforehand.
+// journalStart returns the journal file at which replay begins, and what the other files prove about the
+// journal, so that a scan can tell lost groups from groups that were never written. mark is the
+// clean-shutdown marker, and is zero unless clean is set.
 func journalStart(fsys vfs.FS, c decodedCheckpoint, mark cleanMark, clean bool) (journal.From, error) {
+	// The checkpoint and the marker each name a group that was synced. The marker's is also the journal's
+	// last (Exact), unless the marker is older than the checkpoint.
 	from := journal.From{Seq: c.seq, Durable: max(mark.journal, c.last), Exact: clean && mark.journal >= c.last}
 	if from.Durable > 0 {
 		return from, nil
 	}
-	// The first start syncs the journal before it creates any file in these directories.
+	// No group is known to be durable, so the journal may never have been created. But the first start
+	// syncs it before it creates any file in these directories, so such a file proves that it was (Begun).
 	for _, dir := range []string{quorumDir, logsDir} {
 		names, err := fsys.List(dir)
 		if err != nil {
@@ -37,6 +42,8 @@ func (r *replay) checkGenerations(seq journal.Seq, pos int64) error {
 	}
 	for _, name := range names {
 		id, _, generation, _, ok := parseSegmentName(name)
+		// Generations from compactedGeneration on number the outputs of compaction and repair, and say
+		// nothing about truncations.
 		if l := r.logs[id]; ok && l != nil && l.view.generation < generation && generation < compactedGeneration {
 			return &DamageError{File: journalName(seq), Pos: pos, What: fmt.Sprintf("synced groups are missing, as %s/%s proves", logsDir, name)}
 		}

@@ -1,5 +1,9 @@
 package storage
 
+// This file encodes and decodes the records of the logs' journal. An extent is a range of batches in a
+// segment that a record refers to instead of holding a copy. A generation is the number in a segment's file
+// name that keeps the name unique when a log is truncated, reset or compacted.
+
 import (
 	"encoding/binary"
 	"errors"
@@ -12,12 +16,12 @@ import (
 const (
 	kindBatches  = 1 // batches and their place in a segment
 	kindExtent   = 2 // the place of batches that were synced in their segment
-	kindTruncate = 3
-	kindDelete   = 4
+	kindTruncate = 3 // the log ends at a new offset, and continues in a new segment
+	kindDelete   = 4 // the log is deleted
 	kindStart    = 5 // the new log start offset, and the partition snapshot at it
 	kindReset    = 6 // the log is empty and starts at a new offset
 
-	// The following kinds occur only in an upgraded store.
+	// The following kinds occur only in a store that uses the newest format; see Store.Upgrade.
 	kindRoll       = 7 // the active segment is sealed; the place is the next one
 	kindReplace    = 8 // a compacted segment replaces those in its range; the position is its size
 	kindCompaction = 9 // the log's compaction state
@@ -35,7 +39,8 @@ type place struct {
 	pos        int64
 }
 
-// A logRecord is a decoded journal record. Its kind determines which fields are valid.
+// A logRecord is a decoded journal record. Its kind determines which fields are valid. Of place, only log
+// is valid in a kindDelete, kindStart, kindReset, kindCompaction or kindSynced.
 type logRecord struct {
 	kind byte
 	place
@@ -43,12 +48,13 @@ type logRecord struct {
 	batches []byte // kindBatches
 
 	// These fields describe an extent, which is a kindExtent or a kindUnsynced.
-	len     int64 // bytes
-	first   record.Offset
-	headers uint32 // CRC-32C of the batches' headers
+	len     int64         // bytes
+	first   record.Offset // base offset of the first batch
+	headers uint32        // CRC-32C of the batches' headers
 
-	// offset is the log end after an extent and a kindTruncate, the log start
-	// after a kindStart, and both after a kindReset.
+	// offset is the new log end offset in an extent or a kindTruncate, the new log start offset in a
+	// kindStart, and both in a kindReset. In a kindReplace it is the offset after the new segment. For
+	// kindSynced, see that constant.
 	offset record.Offset
 
 	deleted []byte // kindStart: the partition snapshot at the new log start
@@ -72,15 +78,15 @@ func (r logRecord) isExtent() bool { return r.kind == kindExtent || r.kind == ki
 
 // Sizes of records in bytes. All integers are big endian.
 const (
-	logHead      = 1 + 16 + 4             // kind, topic, partition
-	placeHead    = logHead + 8 + 4 + 8    // segment base, generation, position
-	extentSize   = placeHead + 8 + 16 + 4 // length, first and next offset, header checksum
-	truncateSize = placeHead + 8 + 4 + 1 + 8 + entrySize
-	startSize    = logHead + 8 // and a snapshot
-	resetSize    = startSize + 4
+	logHead      = 1 + 16 + 4                            // kind, topic, partition
+	placeHead    = logHead + 8 + 4 + 8                   // segment base, generation, position
+	extentSize   = placeHead + 8 + 16 + 4                // length, first and next offset, header checksum
+	truncateSize = placeHead + 8 + 4 + 1 + 8 + entrySize // offset, next, cut, entries, last
+	startSize    = logHead + 8                           // offset; a kindStart's snapshot follows
+	resetSize    = startSize + 4                         // offset, next
 
 	replaceSize    = placeHead + 6*8 // next offset, index entries, four timestamps
-	compactionSize = logHead + 3*8
+	compactionSize = logHead + 3*8   // the three offsets of a Compaction
 )
 
 func putHead(b []byte, kind byte, id LogID) {
@@ -119,6 +125,7 @@ func (r logRecord) encode() []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
 		return binary.BigEndian.AppendUint32(b, r.next)
 	}
+	// The remaining kinds have a place.
 	b := make([]byte, placeHead, truncateSize)
 	putPlace(b, r.kind, r.place)
 	switch r.kind {
@@ -134,6 +141,7 @@ func (r logRecord) encode() []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
 		return binary.BigEndian.AppendUint32(b, r.headers)
 	}
+	// Only kindTruncate is left.
 	b = binary.BigEndian.AppendUint64(b, uint64(r.offset))
 	b = binary.BigEndian.AppendUint32(b, r.next)
 	cut := byte(0)
@@ -147,6 +155,8 @@ func (r logRecord) encode() []byte {
 
 var errRecord = errors.New("malformed journal record")
 
+// decodeRecord is the inverse of encode. It returns errRecord for an unknown kind, a wrong size or an
+// impossible value. The batches of the result alias b.
 func decodeRecord(b []byte) (logRecord, error) {
 	if len(b) < logHead {
 		return logRecord{}, errRecord
@@ -206,6 +216,8 @@ func decodeRecord(b []byte) (logRecord, error) {
 	return logRecord{}, errRecord
 }
 
+// decodeTruncate decodes the fields of a kindTruncate that follow its place. The index entry is always
+// present, but is meaningful, and so must be valid, only if cut is set.
 func (r *logRecord) decodeTruncate(rest []byte) error {
 	r.offset = record.Offset(binary.BigEndian.Uint64(rest))
 	r.next = binary.BigEndian.Uint32(rest[8:])

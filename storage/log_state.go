@@ -17,10 +17,10 @@ import (
 //   - The active segment's index is its file's first indexed entries, then pending, then run.
 type logState struct {
 	log        LogID
-	generation uint32 // of the next file
-	start      record.Offset
-	end        record.Offset
-	epochs     []EpochStart // ascending by epoch and by offset
+	generation uint32        // in the names of new segments; a truncation or reset raises it
+	start      record.Offset // the log start offset
+	end        record.Offset // the log end offset
+	epochs     []EpochStart  // ascending by epoch and by offset
 
 	compaction Compaction
 
@@ -28,7 +28,7 @@ type logState struct {
 	active   *segment   // has no file before its first byte
 
 	// These fields describe the active segment.
-	size    int64
+	size    int64            // bytes
 	maxTime record.Timestamp // greatest in the segment
 	times   segmentTimes
 	indexed int64        // entries in the index file
@@ -52,24 +52,26 @@ type tailEntry struct {
 }
 
 const (
-	maxTail       = 64            // entries
+	maxTail       = 64            // maximum number of entries in logState.tail
 	maxDelta      = math.MaxInt32 // largest offset relative to a segment's base, as in Kafka
 	flushEntries  = 16            // pending index entries are written once there are this many
-	firstTailSize = 2
+	firstTailSize = 2             // initial capacity of a tail, which doubles up to maxTail
 )
 
 func newLogState(seg *segment) *logState {
 	return &logState{log: seg.log, start: seg.base, end: seg.base, active: seg, generation: seg.generation, maxTime: record.NoTimestamp}
 }
 
-// add appends a batch to the active segment.
+// add accounts for a batch that is appended to the active segment. It writes nothing. interval is the
+// minimum number of bytes per index entry.
 func (s *logState) add(b record.Batch, interval int64) {
 	s.addTail(b.BaseOffset())
 	s.run.add(b, s.size)
 	s.grow(b, int64(len(b)), interval)
 }
 
-// grow accounts for an appended batch of size bytes. It reads only the header.
+// grow accounts for an appended batch of size bytes, which the caller has already added to s.run. It reads
+// only the header.
 func (s *logState) grow(b record.Batch, size, interval int64) {
 	s.size += size
 	s.end = b.NextOffset()
@@ -78,6 +80,7 @@ func (s *logState) grow(b record.Batch, size, interval int64) {
 	if s.size-s.run.pos >= interval {
 		s.finishRun()
 	}
+	// The batch starts a new leader epoch.
 	if n := len(s.epochs); n == 0 || s.epochs[n-1].Epoch < b.LeaderEpoch() {
 		s.epochs = append(truncateEpochs(s.epochs, b.BaseOffset()), EpochStart{b.LeaderEpoch(), b.BaseOffset()})
 	}
@@ -94,6 +97,7 @@ func (s *logState) addTail(base record.Offset) {
 	s.tail = append(s.tail, tailEntry{uint32(base - s.active.base), uint32(s.size)})
 }
 
+// finishRun turns the unfinished index entry, if there is one, into a pending one.
 func (s *logState) finishRun() {
 	if s.run.batches > 0 {
 		s.pending = append(s.pending, s.run.finished(s.size, s.maxTime))
@@ -101,7 +105,8 @@ func (s *logState) finishRun() {
 	}
 }
 
-// full reports whether b must go to a new segment.
+// full reports whether b must go to a new segment: the active one has reached segmentBytes, or b's relative
+// offsets or positions would not fit in 32 bits. An empty segment is never full.
 func (s *logState) full(b record.Batch, segmentBytes int64) bool {
 	return s.size > 0 && (s.size >= segmentBytes || b.NextOffset()-s.active.base > maxDelta ||
 		s.size+int64(len(b)) > math.MaxUint32)
@@ -116,6 +121,7 @@ func (s *logState) roll(next *segment) []indexEntry {
 	a.size, a.next, a.maxTime, a.times = s.size, s.end, s.maxTime, s.times
 	a.entries = s.indexed + int64(len(missing))
 	if s.size > 0 {
+		// Limiting the capacity forces a copy, so that states that share the array are not affected.
 		s.segments = append(s.segments[:len(s.segments):len(s.segments)], a)
 	}
 	s.begin(next)
@@ -128,7 +134,8 @@ func (s *logState) begin(active *segment) {
 	s.size, s.maxTime, s.indexed, s.pending, s.run, s.tail = 0, record.NoTimestamp, 0, nil, run{}, nil
 }
 
-// find returns the segment that holds offset.
+// find returns the segment that holds offset. It returns the first segment for a lower offset, and the
+// active one for a higher offset.
 func (s *logState) find(offset record.Offset) part {
 	i := sort.Search(len(s.segments), func(i int) bool { return s.segments[i].next > offset })
 	return s.part(i)

@@ -43,8 +43,9 @@ func (v View) OffsetForTimestamp(at record.Timestamp, limit record.Offset) (Time
 	return notFound, nil
 }
 
-// firstAtLeast returns the segment's first record in [start, limit) whose timestamp is at least at. Each
-// index entry holds the greatest timestamp so far, so a binary search finds where to start reading.
+// firstAtLeast returns the segment's first record in [start, limit) whose timestamp is at least at. The
+// segment's greatest timestamp must be at least at. Each index entry holds the greatest timestamp so far,
+// so a binary search finds where to start reading.
 func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (TimestampOffset, error) {
 	ix := p.reader()
 	var err error
@@ -64,6 +65,7 @@ func (p part) firstAtLeast(at record.Timestamp, start, limit record.Offset) (Tim
 		return notFound, err
 	}
 	found := notFound
+	// With true, each reads whole batches instead of headers. It continues while the function returns true.
 	_, err = p.each(max(e.first, start), true, func(b record.Batch) (bool, error) {
 		if b.BaseOffset() >= limit {
 			return false, nil
@@ -122,6 +124,8 @@ func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 		if limit >= p.next {
 			return p.maxTime, nil
 		}
+		// The entry before the one that holds limit gives the greatest timestamp up to there, so only the
+		// batches of that one entry must be read.
 		ix := p.reader()
 		i, e, err := ix.locate(limit)
 		if err != nil {
@@ -139,6 +143,7 @@ func (p part) greatest(start, limit record.Offset) (record.Timestamp, error) {
 		if b.BaseOffset() >= limit {
 			return false, nil
 		}
+		// The header suffices for a batch that is wholly in the range.
 		if b.BaseOffset() >= start && b.NextOffset() <= limit {
 			greatest = max(greatest, b.MaxTimestamp())
 			return true, nil

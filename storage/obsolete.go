@@ -5,7 +5,9 @@ import "github.com/pawlbroker/pawl/storage/assert"
 // An obsoleteFile belongs to no log any more. The next checkpoint removes it.
 type obsoleteFile struct {
 	name string
-	// neededUntil is the checkpoint after which replay no longer reads the file.
+	// neededUntil is the checkpoint that must be durable before the file may be removed. Until then a
+	// recovery could read the file, because the journal refers to batches in it. It is 0 if there are no
+	// such batches.
 	neededUntil checkpointNumber
 }
 
@@ -19,10 +21,12 @@ func (s *Store) durableCheckpoint() checkpointNumber {
 	return s.lastFinished
 }
 
-// drop marks segments as gone and schedules the removal of their files.
+// drop schedules the removal of the segments' files. It marks them as gone, so that a read that fails on
+// one returns ErrGone instead of reporting corruption.
 func (s *Store) drop(segments []*segment) {
 	for _, g := range segments {
 		g.gone.Store(true)
+		// A segment that was never written has no files.
 		if g.file.Load() != nil || g.size > 0 {
 			s.obsolete = append(s.obsolete, obsoleteFile{g.name(), g.neededUntil}, obsoleteFile{g.indexName(), g.neededUntil})
 		}
@@ -41,8 +45,9 @@ func (s *Store) dropAll(v *logState) {
 	delete(s.keptFiles, v.log)
 }
 
-// reclaim removes obsolete files when no checkpoint can be made. It keeps those
-// that replay would read for a log that still exists.
+// reclaim frees disk space when no checkpoint can be written. It removes obsolete files, except those that
+// a recovery would still read for a log that exists, and returns the ones that it has kept. On an error it
+// returns them all.
 func (s *Store) reclaim(files []obsoleteFile) (kept []obsoleteFile, err error) {
 	durable := s.durableCheckpoint()
 	for _, f := range files {

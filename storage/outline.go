@@ -14,7 +14,8 @@ import (
 // positions of its last batches. A recording stores the outlines of a log's successive views, so
 // that a replay can rebuild them without the log's files.
 
-// Kinds of outline. The value outlineGrown+n means the previous view with n+1 batches appended.
+// Kinds of outline, which are its first varint. The value outlineGrown+n means the previous view with n+1
+// batches appended.
 const (
 	outlineSame  = iota // the previous view
 	outlineNone         // the zero View
@@ -39,6 +40,9 @@ func (v View) AppendOutline(b []byte, before View) []byte {
 		return s.appendWhole(append(b, outlineWhole))
 	}
 	b = binary.AppendUvarint(b, outlineGrown+uint64(len(more)-1))
+	// Each batch is stored as its number of offsets and its size in bytes, which are the distances to the
+	// next batch or to the end of the log. The changes of the active segment's greatest timestamp and last
+	// append time follow.
 	for i, t := range more {
 		next := tailEntry{uint32(s.end - s.active.base), uint32(s.size)}
 		if i+1 < len(more) {
@@ -51,15 +55,19 @@ func (v View) AppendOutline(b []byte, before View) []byte {
 	return binary.AppendVarint(b, int64(s.times.modified-before.s.times.modified))
 }
 
-// since returns the batches appended since an earlier state, or nil if anything else has changed.
+// since returns the positions of the batches appended to the active segment since the state before. It
+// returns nil if that does not describe the whole change, so that a complete outline is needed.
 func (s *logState) since(before *logState) []tailEntry {
 	if before == nil || s.active != before.active || s.start != before.start || len(s.epochs) != len(before.epochs) || s.damage != before.damage {
 		return nil
 	}
+	// A change to the sealed segments changes the length or the start of their slice, so comparing those
+	// suffices.
 	if s.compaction != before.compaction || s.times.first != before.times.first || s.times.horizon != before.times.horizon ||
 		len(s.segments) != len(before.segments) || len(s.segments) > 0 && &s.segments[0] != &before.segments[0] {
 		return nil
 	}
+	// s.tail has the positions of only the last batches. It must reach back to where before ended.
 	i := sort.Search(len(s.tail), func(i int) bool { return int64(s.tail[i].pos) >= before.size })
 	if i == len(s.tail) || int64(s.tail[i].pos) != before.size {
 		return nil
@@ -158,7 +166,8 @@ func (r *outlineReader) int() int64 {
 	return n
 }
 
-// count validates n as the number of integer pairs that follow.
+// count returns n, the number of elements that follow, or 0 if the input is too short for them. Every
+// element takes at least two bytes.
 func (r *outlineReader) count(n uint64) int {
 	if n > uint64(len(r.b)/2) {
 		r.b, r.bad = nil, true
@@ -184,6 +193,7 @@ func (r *outlineReader) time() record.Timestamp { return record.Timestamp(r.int(
 func (r *outlineReader) whole(id LogID) *logState {
 	s := &logState{log: id, start: record.Offset(r.int()), end: record.Offset(r.int())}
 	s.active = &segment{log: id, base: record.Offset(r.int())}
+	// View.Find requires the active segment to have a file, so it gets a placeholder.
 	s.active.file.Store(new(vfs.File))
 	s.size = r.int()
 	s.maxTime, s.times = r.time(), segmentTimes{r.time(), r.time(), r.time()}

@@ -1,5 +1,8 @@
 package storage
 
+// This file reads one segment and its index. The index is sparse: each entry describes a run, which is the
+// consecutive batches that fill one index interval.
+
 import (
 	"encoding/binary"
 	"errors"
@@ -16,12 +19,12 @@ import (
 // sealed and active segments alike.
 type part struct {
 	seg     *segment
-	size    int64
-	next    record.Offset
-	maxTime record.Timestamp
-	indexed int64 // entries in the index file
-	pending []indexEntry
-	run     run
+	size    int64            // bytes
+	next    record.Offset    // the offset after the last batch
+	maxTime record.Timestamp // the greatest timestamp
+	indexed int64            // entries in the index file
+	pending []indexEntry     // finished entries that follow those in the file
+	run     run              // the unfinished entry after those
 	times   segmentTimes
 }
 
@@ -59,9 +62,10 @@ func (r *indexReader) total() int64 {
 	return n
 }
 
-// entry returns index entry i, from memory or from the index file. Unless r.strict is set, a corrupt or
-// unreadable file is replaced in memory by entries rebuilt from the segment.
+// entry returns index entry i, which must be below total. Unless r.strict is set, a corrupt or unreadable
+// index file is replaced in memory by entries rebuilt from the segment.
 func (r *indexReader) entry(i int64) (indexEntry, error) {
+	// The entries after those in the file are in memory.
 	switch k := i - r.indexed; {
 	case k >= int64(len(r.pending)):
 		return r.run.finished(r.size, r.maxTime), nil
@@ -79,6 +83,8 @@ func (r *indexReader) entry(i int64) (indexEntry, error) {
 		if isDiskError(err) {
 			r.unread = err
 		}
+		// Rebuild only if the entry is corrupt or the file is unreadable, and the segment is still in its
+		// log.
 		if !errors.Is(err, errEntry) && r.unread == nil || r.seg.gone.Load() {
 			return indexEntry{}, err
 		}
@@ -118,6 +124,7 @@ func (r *indexReader) load(i int64) (indexEntry, error) {
 // and the index interval, so they equal the lost ones.
 func (r *indexReader) rebuild() error {
 	assert.Reached("storage: corrupt index rebuilt for a read")
+	// An earlier reader may have rebuilt enough entries already.
 	r.rebuilt = r.seg.rebuiltIndex()
 	if int64(len(r.rebuilt)) >= r.indexed {
 		return nil
@@ -142,12 +149,15 @@ func (p part) indexedEnd() int64 {
 	return p.size
 }
 
-// scan checks the segment up to end and returns the entries it should have.
+// scan verifies the batches before the byte position end, which must be p.indexedEnd, and returns the
+// entries that the index file should have.
 func (p part) scan(end int64) ([]indexEntry, error) {
 	f, err := p.seg.open()
 	if err != nil {
 		return nil, err
 	}
+	// Appending the batches to a scratch log produces the same entries as the original appends, in
+	// s.pending.
 	s := newLogState(&segment{base: p.seg.base})
 	w := walker{file: f, name: p.seg.name(), end: end}
 	for w.pos < end {
@@ -208,7 +218,7 @@ func readAt(f vfs.File, b []byte, pos int64) (int, error) {
 // isDiskError reports whether err is a failed read, rather than missing or corrupt bytes.
 func isDiskError(err error) bool { return !errors.Is(err, io.EOF) && errors.As(err, new(*ioError)) }
 
-// unread wraps a failed read in ErrUnread, and returns other errors unchanged.
+// unread wraps a failed read in ErrUnread, and returns nil and other errors unchanged.
 func unread(err error) error {
 	if isDiskError(err) {
 		return fmt.Errorf("%w: %w", ErrUnread, err)
@@ -238,6 +248,7 @@ func searchNear(n, guess int64, f func(int64) bool) int64 {
 		return 0
 	}
 	low, high := int64(0), n // f is false below low, and true from high on
+	// Probe at doubling distances from the guess, until a probe falls outside [low, high).
 	for i, step := min(max(guess, 0), n-1), int64(1); low <= i && i < high; step *= 2 {
 		if f(i) {
 			high, i = i, i-step
@@ -252,6 +263,9 @@ func searchNear(n, guess int64, f func(int64) bool) int64 {
 func (r *indexReader) locate(offset record.Offset) (int64, indexEntry, error) {
 	var err error
 	n := r.total()
+	// Guess as if every run had the same number of offsets. The search finds the first entry that starts
+	// after offset, so the one before that holds it. After an error the function returns true, to end the
+	// search.
 	guess := n * int64(offset-r.seg.base) / max(int64(r.next-r.seg.base), 1)
 	i := searchNear(n, guess, func(i int64) bool {
 		if err != nil {
@@ -291,6 +305,7 @@ func (r *indexReader) firstWhere(holds func(indexEntry) bool) (i int64, found in
 func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, error) {
 	var err error
 	n := r.total()
+	// Find the first entry i+k whose run exceeds a bound. A run's offsets end where the next entry's begin.
 	k := searchNear(n-i, 0, func(k int64) bool {
 		if err != nil {
 			return true
@@ -311,7 +326,8 @@ func (r *indexReader) lastWithin(i, end int64, limit record.Offset) (int64, erro
 	return i + k - 1, err
 }
 
-// A walker steps through the batches of a file by their headers.
+// A walker steps through the batches of a file by their headers. Its methods read at pos without advancing:
+// the caller adds the batch's size to pos.
 type walker struct {
 	file vfs.File
 	name string
@@ -384,6 +400,7 @@ func (w *walker) bytes(n int64) ([]byte, error) {
 
 // batchSize returns the size of a batch according to its header.
 func batchSize(h []byte) (int64, error) {
+	// The length field follows the 8-byte base offset, and counts neither that nor its own 4 bytes.
 	size := int64(int32(binary.BigEndian.Uint32(h[8:]))) + 12
 	if size < record.HeaderSize {
 		return 0, fmt.Errorf("%w: length %d", record.ErrCorrupt, size-12)

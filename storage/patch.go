@@ -12,12 +12,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Patch repairs the damage that Inspect has located, using a copy of another replica.
+// Patch repairs the damage that Inspect has located, using batches that ReadCopy has read on another
+// replica. Without an error, the result is one of these:
+//   - CopiedBytes is positive. Patch has overwritten corrupt runs in place. It writes only runs that
+//     then match their index entries, so a crash or a concurrent reader finds either the damage or the
+//     original bytes.
+//   - Rewrite is set. The segment must be replaced, and the caller must continue with Store.Rewrite.
+//     Patch has sealed the segment if it was the active one.
+//   - Neither is set. c is empty or does not fit this log, and nothing has changed.
 //
-// It overwrites the runs that the copy restores exactly, as their index entries prove, so a
-// crash or a concurrent reader finds either the damage or the original bytes. If the
-// segment must be replaced instead, it seals the segment and asks for a Rewrite. A result
-// with neither CopiedBytes nor Rewrite rejects the copy.
+// The error is ErrGone if the damaged offset is no longer in the log, or if the log is offline for another
+// reason than missing bytes.
 func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProgress, error) {
 	if err := s.usable(); err != nil {
 		return View{}, RepairProgress{}, err
@@ -35,9 +40,13 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 			return View{v}, progress, err
 		}
 	}
+	// The segment must be rewritten. If that needs batches, and not just a new index, begin only if the
+	// other replica has some and its compaction state is compatible with this log's.
 	if from < damage.To && (len(c.Batches) == 0 || !v.maySplice(c, from, damage.To)) {
 		return View{v}, RepairProgress{}, nil
 	}
+	// If recovery has taken the log offline because it lacks bytes (incomplete), that ends here. Reads of
+	// the missing range still fail until the rewrite is done.
 	after := *v
 	after.damage, after.incomplete = nil, false
 	if p.seg == v.active {
@@ -49,17 +58,22 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 	return View{l.view}, RepairProgress{Rewrite: true}, nil
 }
 
-// overwrite restores the runs from the batch at from on, for as long as the batches of the
-// copy make them match their index entries.
+// overwrite writes copied over the segment p, starting at the batch with the offset from. It works run by
+// run, and stops at the first that is unreadable or would not match its index entry. It syncs what it has
+// written.
 func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte) (progress RepairProgress, err error) {
 	r := v.newRunReader(p, cached)
+	// Only a stored index entry proves that the copied bytes are right, not one rebuilt from the segment.
 	r.noRebuild = true
+	// A span is exactly one run if span.indexed is set. The -1 means that seek goes by offset alone.
 	span, more := r.seek(from, -1), true
 	for ; more && span.indexed && len(copied) > 0; span, more = r.after(span) {
 		stored, err := r.load(span.indexEntry)
 		if err != nil {
 			break
 		}
+		// Assemble the repaired run in memory: the stored batches before from, which end at the position
+		// at, and then the copied bytes.
 		run, at := slices.Clone(stored), 0
 		for offset := span.first; offset < from; {
 			b, _, err := record.Cut(run[at:])
@@ -79,6 +93,8 @@ func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte
 		progress.CopiedBytes += int64(n)
 		progress.WrittenBytes += span.len
 	}
+	// Nothing was written. That is an error only if the reader has failed for another reason than
+	// corruption.
 	if progress.CopiedBytes == 0 {
 		if err := r.failure(); err != nil {
 			return progress, fmt.Errorf("%w: %w", ErrUnread, err)
@@ -92,7 +108,8 @@ func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte
 	return progress, nil
 }
 
-// sealDamaged rolls the active segment, whose index may be missing or short.
+// sealDamaged durably rolls the active segment, whose index may be missing or short, and updates v. Only a
+// sealed segment can be rewritten.
 func (s *Store) sealDamaged(v *logState) error {
 	v.finishRun()
 	// Only a full disk is an error. Other write failures do no harm, since the segment will be replaced.
@@ -103,6 +120,7 @@ func (s *Store) sealDamaged(v *logState) error {
 		return err
 	}
 	v.roll(s.newSegment(v.log, v.end, v.generation))
+	// A kindRoll record belongs to the newest format, so checkpoints use that from now on.
 	s.upgraded = true
 	return nil
 }
@@ -113,16 +131,18 @@ func (s *logState) mayDiffer(c Copy, from record.Offset) bool {
 	return from < max(s.compaction.Reach, c.Compaction.Reach)
 }
 
-// maySplice reports whether this log can take the offsets [from, to) from c's source, given how
-// each was compacted, without losing a key or resurrecting one.
+// maySplice reports whether this log can take the offsets [from, to) from c's source, given how each was
+// compacted, without losing a key or resurrecting one. Compaction describes the offsets Clean, Purged and
+// Reach.
 func (s *logState) maySplice(c Copy, from, to record.Offset) bool {
 	own, source := s.compaction, c.Compaction
 	switch {
 	case from < own.Clean && source.Clean < own.Clean:
-		return false // it may have records whose tombstones or abort markers this log has dropped
+		return false // the source may have records whose tombstones or abort markers this log has dropped
 	case min(source.Purged, to) > max(from, own.Clean):
-		return false // it may lack tombstones for older records of this log
+		return false // the source may have purged tombstones that this log has not applied yet
 	}
-	// Records were removed in favour of later ones, which this log must have too.
+	// The source may have removed records of the range because later ones, below source.Reach, supersede
+	// them. This log must have those too, which the same leader epoch at the last such offset proves.
 	return source.Reach <= from || c.ReachEpoch != record.NoEpoch && s.epochAt(source.Reach-1) == c.ReachEpoch
 }

@@ -15,13 +15,15 @@ import (
 // A preservedFile receives the journal's batches of one segment.
 type preservedFile struct {
 	vfs.File
-	from, to int64 // the positions in the segment that it has
+	from, to int64 // the file holds the byte range [from, to) of the segment
 }
 
-// preserveBatches writes the journal's batches of corrupt logs to files, because the next
-// checkpoint drops the journal and a salvage may need them. If a segment is too short for
-// them, they go to a new file that is named for their first offset.
+// preserveBatches saves the batches that the journal holds for corrupt logs, which the rest of recovery
+// leaves alone. The next checkpoint drops the journal, and a later salvage (pawl recover logs) may need
+// them. They go to their position in their segment or, if that is missing or too short, to a new file that
+// is named for their first offset. from is where replay began in the journal.
 func (r *replay) preserveBatches(from journal.From) (err error) {
+	// A log that is merely unreadable needs none of this, because it prevents checkpoints.
 	corrupt := func(id LogID) bool {
 		l := r.logs[id]
 		return l != nil && l.view.damage != nil && !l.view.unread
@@ -44,6 +46,8 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 			}
 			key := segmentKey{rec.log, int64(rec.base), rec.generation}
 			f := targets[key]
+			// Open a file for the segment's first batches, and again if these would leave a gap in the
+			// current one.
 			if f == nil || rec.pos > f.to {
 				if f, err = r.openPreserved(rec); err != nil {
 					return err
@@ -67,8 +71,9 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 	return syncDirs(r.s.fs, logsDir)
 }
 
-// mayHold reports whether the batches of a record may be part of the log: they are in one
-// of its segments, or after the place where replay stopped.
+// mayHold reports whether the batches of a record may still be part of the log, rather than truncated or
+// deleted. That is so if they lie within one of its segments. If replay has stopped at missing batches
+// (l.hole), the later segments are unknown, and any of the current or a later generation may be valid.
 func (l *replayed) mayHold(rec logRecord) bool {
 	p := l.view.find(rec.base)
 	if p.seg.base == rec.base && p.seg.generation == rec.generation && rec.pos < p.size {
@@ -95,6 +100,7 @@ func (r *replay) openPreserved(rec logRecord) (*preservedFile, error) {
 	if f, err = openOrCreate(r.s.fs, name); err != nil {
 		return nil, err
 	}
+	// No log refers to this file. Listing it has it removed when the log is repaired, reset or deleted.
 	r.s.keptFiles[rec.log] = append(r.s.keptFiles[rec.log], name)
 	return &preservedFile{File: f, from: rec.pos, to: rec.pos}, nil
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Since returns the input for rebuilding a log's producer state: its last partition snapshot and,
-// of the later batches, the last few of each producer, in order. Without a snapshot it reads the
-// whole log.
+// Since returns the input for rebuilding a log's producer state: its last partition snapshot, and those
+// later batches that affect the state, in order. These are the last few data batches of each producer, and
+// the first batch and the marker of each transaction. Without a snapshot it reads the whole log.
 func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, err error) {
 	return s.since(id, history{window: few})
 }
@@ -20,7 +20,7 @@ func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, er
 // ProducerHistory is Since, without the transactions that were committed below the
 // offset stable. The first batch after the snapshot is always included, because it
 // tells where the snapshot ends.
-func (s *Store) ProducerHistory(id LogID, few int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) { // transactions committed below this offset are left out
+func (s *Store) ProducerHistory(id LogID, few int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
 	return s.since(id, history{window: few, stable: stable, keepNext: true})
 }
 
@@ -30,6 +30,7 @@ func (s *Store) since(id LogID, h history) ([]byte, []BatchInfo, error) {
 		return nil, nil, err
 	}
 	h.producers = map[record.ProducerID]*producerHistory{}
+	// Corruption and failed reads affect only this log. Any other error fails the store.
 	err := unread(View{l.view}.Batches(max(l.snapshotEnd, l.view.start), h.add))
 	if err != nil && !errors.As(err, new(*DamageError)) && !errors.Is(err, ErrUnread) {
 		return nil, nil, s.fail(err)
@@ -39,10 +40,10 @@ func (s *Store) since(id LogID, h history) ([]byte, []BatchInfo, error) {
 
 // A history condenses a log to the batches that give the same producer state.
 type history struct {
-	window    int // data batches to keep per producer
-	stable    record.Offset
-	keepNext  bool        // keep the next batch, whatever it is
-	kept      []BatchInfo // first batches and markers of the transactions that affect the state
+	window    int           // data batches to keep per producer
+	stable    record.Offset // transactions that were committed below it are left out
+	keepNext  bool          // keep the next batch, whatever it is
+	kept      []BatchInfo   // first batches and markers of the transactions that affect the state
 	producers map[record.ProducerID]*producerHistory
 }
 
@@ -52,7 +53,7 @@ type producerHistory struct {
 	earlier BatchInfo   // the last marker before those
 	data    int         // data batches in recent
 	open    *BatchInfo  // first batch of the open transaction
-	settled bool        // a marker has ended whatever was open before the first kept batch
+	settled bool        // the producer's first marker has been seen
 }
 
 // add takes the next batch of the log. It always returns true, so that View.Batches continues.
@@ -74,6 +75,8 @@ func (h *history) add(b BatchInfo) bool {
 			first := b
 			p.open = &first
 		}
+		// Count the new batch, and drop the oldest elements of recent until only window data batches are
+		// left.
 		for p.data++; p.data > h.window; p.recent = p.recent[1:] {
 			if dropped := p.recent[0]; dropped.IsMarker {
 				p.earlier = dropped
@@ -83,9 +86,9 @@ func (h *history) add(b BatchInfo) bool {
 		}
 		return true
 	}
-	// Keep the marker and first batch of a transaction that was aborted or is not yet stable. A
-	// producer's first marker is kept too, because it may end a transaction that is open in the
-	// snapshot.
+	// b is a marker. Keep it and its transaction's first batch, unless the transaction was committed below
+	// h.stable. A producer's first marker is always kept, because it may end a transaction that is open in
+	// the snapshot.
 	if !p.settled || !b.Marker.Commit || b.BaseOffset >= h.stable {
 		if h.kept = append(h.kept, b); p.open != nil {
 			h.kept = append(h.kept, *p.open)
@@ -117,8 +120,9 @@ const (
 	producerWindow = 5
 )
 
-// condensedBatches collects the batches of a log that has no snapshot, as after a salvage. It
-// condenses all but the recent ones, so that its size does not follow that of the log.
+// condensedBatches collects the batches from which recovery rebuilds producer state. After a salvage there
+// may be no snapshot, so that is the whole log. To bound its memory, it keeps the recent batches as they
+// are, and passes older ones through a history, recentBatches at a time.
 type condensedBatches struct {
 	older  *history
 	recent []BatchInfo

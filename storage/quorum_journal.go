@@ -36,8 +36,9 @@ type quorumJournal struct {
 	*journal.Journal
 }
 
-// open opens the journal and puts its records in out. With Config.ReplaceCorruptQuorum, a corrupt
-// journal is moved to a backup directory and replaced with an empty one.
+// open opens the journal and puts its records in out. mark is the clean-shutdown marker, which proves how
+// far the journal must reach. With Config.ReplaceCorruptQuorum, a corrupt journal is moved to a backup
+// directory and replaced with an empty one.
 func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
 	from := journal.From{Durable: mark.quorum, Exact: out.Clean}
 	err := q.replay(from, out)
@@ -65,7 +66,8 @@ func (q *quorumJournal) open(mark cleanMark, out *Recovered) error {
 	return q.replay(journal.From{}, out)
 }
 
-// quorumReadError returns an I/O error of a read as corruption, and nil for any other.
+// quorumReadError converts a read that has failed with EIO to a DamageError. It returns nil for any other
+// error, and for nil.
 func quorumReadError(err error) *DamageError {
 	if e := (*fs.PathError)(nil); errors.As(err, &e) && e.Op == "read" && errors.Is(err, syscall.EIO) {
 		return &DamageError{File: path.Join(quorumDir, path.Base(e.Path)), What: "unreadable: " + e.Err.Error()}
@@ -73,6 +75,8 @@ func quorumReadError(err error) *DamageError {
 	return nil
 }
 
+// replay opens q.Journal and appends its records to out.Quorum. A group with Reset replaces all earlier
+// records.
 func (q *quorumJournal) replay(from journal.From, out *Recovered) (err error) {
 	q.Journal, err = journal.Open(q.fs, quorumDir, q.cfg.quorum(), from, func(g journal.Group) error {
 		if g.Reset {
@@ -86,8 +90,9 @@ func (q *quorumJournal) replay(from journal.From, out *Recovered) (err error) {
 	return err
 }
 
-// setQuorumAside moves the files of the quorum's journal to a new directory, and returns its
-// name. The oldest goes first, so that a crash never leaves an earlier state of the journal.
+// setQuorumAside moves the files of the quorum's journal to a new directory, and returns its name. It moves
+// the oldest file first. After a crash in between, the journal may lack its start, which is detected, but
+// never its end, which would look like a valid earlier state.
 func setQuorumAside(fsys vfs.FS) (backup string, err error) {
 	taken, err := fsys.List("")
 	if err != nil {
@@ -114,8 +119,8 @@ func setQuorumAside(fsys vfs.FS) (backup string, err error) {
 	return backup, nil
 }
 
-// save durably appends records, or replaces all records with them. If the disk was too full to
-// begin, the journal is unchanged and still usable.
+// save durably appends records, or replaces all records with them. unchanged is set if the error is a full
+// disk that has left the journal as it was, and still usable.
 func (q *quorumJournal) save(records [][]byte, replace bool) (unchanged bool, err error) {
 	size := 0
 	for _, r := range records {
@@ -144,5 +149,6 @@ func (s *Store) SaveQuorum(records [][]byte, replace bool) error {
 	if unchanged {
 		return err
 	}
+	// Any other error fails the store. fail passes nil through.
 	return s.fail(err)
 }

@@ -53,10 +53,12 @@ func ReplaceQuorum(fsys vfs.FS, records [][]byte, backup string) error {
 	if err := errors.Join(j.Replace(&draft), j.Close()); err != nil || !clean {
 		return err
 	}
+	// The node had shut down cleanly, so restore the marker with the journal's new end.
 	mark.quorum = j.Last()
 	return checkpoint.Write(fsys, cleanName, mark.encode())
 }
 
+// peekClean reads the clean-shutdown marker. clean is false if it is missing or unreadable.
 func peekClean(fsys vfs.FS) (mark cleanMark, clean bool) {
 	if b, err := checkpoint.Read(fsys, cleanName); err == nil {
 		return decodeClean(b)

@@ -19,13 +19,17 @@ type segmentKey struct {
 	generation uint32
 }
 
-// reconcileFiles makes the files in the logs directory match the replayed state.
+// reconcileFiles makes the files in the logs directory match the replayed state. from is where the replay
+// began in the journal, which is read again for its batches.
 func (r *replay) reconcileFiles(from journal.From) error {
 	names, err := r.s.fs.List(logsDir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", logsDir, err)
 	}
 	present := set(names)
+	// A log has a hole if replay stopped at batches that its segment lacks. If they were never synced
+	// (tailLost), the log simply ends there, and takes the start offset that replay has postponed. Any
+	// other hole takes the log offline.
 	for _, id := range r.s.sorted() {
 		if l := r.logs[id]; l.tailLost {
 			l.raise(l.raised)
@@ -38,6 +42,8 @@ func (r *replay) reconcileFiles(from journal.From) error {
 			return err
 		}
 	}
+	// wanted collects the files that belong to a log. Its keys include the directory, unlike those of
+	// present.
 	wanted := map[string]bool{}
 	for _, id := range r.s.sorted() {
 		l := r.logs[id]
@@ -48,6 +54,7 @@ func (r *replay) reconcileFiles(from journal.From) error {
 		}
 		r.s.logs[id].view = l.view
 	}
+	// rewrite has skipped the corrupt logs. Save their journaled batches for a later salvage.
 	if err := r.preserveBatches(from); err != nil {
 		return err
 	}
@@ -79,6 +86,7 @@ func (r *replay) rewrite(from journal.From) error {
 			}
 			k := segmentKey{rec.log, int64(rec.base), rec.generation}
 			p := parts[k]
+			// Skip batches whose log is corrupt, or that a later record has removed.
 			if p.seg == nil || rec.pos >= p.size {
 				continue
 			}
@@ -91,8 +99,9 @@ func (r *replay) rewrite(from journal.From) error {
 	return err
 }
 
-// put writes one record's batches. It skips a file that ends before their position: that file has
-// lost durable bytes, which reconcileLog reports.
+// put writes one record's batches to the segment p. sizes caches the sizes of the files written so far. put
+// skips a file that ends before the batches' position: that file has lost durable bytes, which reconcileLog
+// reports.
 func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	size, known := sizes[p.seg]
 	if !known {
@@ -121,6 +130,7 @@ func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	if err != nil {
 		return err
 	}
+	// A later truncation may have removed the last batches of the record.
 	body := rec.batches[:min(int64(len(rec.batches)), p.size-rec.pos)]
 	r.s.markDirty(p.seg)
 	if err := writeSegment(f, p.seg, body, rec.pos); err != nil {
@@ -130,8 +140,9 @@ func (r *replay) put(p part, rec logRecord, sizes map[*segment]int64) error {
 	return nil
 }
 
-// reconcileLog checks the sizes of a log's files, truncates those that are too long, and completes
-// the indexes. It closes the files that replay did not use.
+// reconcileLog checks the sizes of a log's files, truncates those that are too long, and completes the
+// indexes. It adds their names to wanted. A short, missing or unreadable file takes the log offline, and is
+// not an error.
 func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) error {
 	for i := range l.view.parts() {
 		p := l.view.part(i)
@@ -149,6 +160,8 @@ func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) erro
 			return err
 		}
 	}
+	// markIncomplete sets the log's damage if noteLost was called. An offline log keeps the files of its
+	// empty segments too.
 	if l.markIncomplete(); l.view.damage != nil {
 		for i := range l.view.parts() {
 			p := l.view.part(i)
@@ -163,6 +176,7 @@ func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) erro
 func (r *replay) reconcileSegment(l *replayed, i int, present map[string]bool) error {
 	p := l.view.part(i)
 	g := p.seg
+	// A file that is opened only for this check is closed again, unless the next checkpoint must sync it.
 	idle := g.file.Load() == nil
 	f, err := g.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -185,6 +199,8 @@ func (r *replay) reconcileSegment(l *replayed, i int, present map[string]bool) e
 		}
 		r.s.markDirty(g)
 	}
+	// l.indexes has only the segments that replay has sealed or truncated. The index file of any other
+	// segment needs no entries added.
 	m := indexState{onFile: p.indexed}
 	if found, ok := l.indexes[g]; ok {
 		m = found
@@ -211,10 +227,14 @@ func closeIdle(g *segment) error {
 // base returns the name of a file in the logs directory without that directory.
 func base(name string) string { return name[len(logsDir)+1:] }
 
-// reconcileIndex makes an index file hold exactly the entries that m describes.
+// reconcileIndex makes an index file hold exactly the entries that m describes: it keeps the first m.onFile
+// entries and appends m.entries. If the file has too few, it rebuilds the index from the segment. exists
+// says whether the file is present.
 func (r *replay) reconcileIndex(l *replayed, p part, m indexState, exists bool) error {
 	g := p.seg
-	if exists && m.onFile+int64(len(m.entries)) == 0 { // an index with entries is overwritten instead, which works on a full disk
+	// Remove the file only if the index is to be empty. Any other file is reused, because a full disk may
+	// have no space for a new one.
+	if exists && m.onFile+int64(len(m.entries)) == 0 {
 		if err := r.s.fs.Remove(g.indexName()); err != nil {
 			return fmt.Errorf("remove %s: %w", g.indexName(), err)
 		}
@@ -258,11 +278,15 @@ func (r *replay) reconcileIndex(l *replayed, p part, m indexState, exists bool) 
 // removeOrphans removes the files that belong to no log. Those that the journal still refers to are
 // left to the next checkpoint, and those of a corrupt log are kept with it.
 func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
+	// Compaction and repair name their output by the generation after lastCompacted, so raise it above
+	// every name in use: here those that logs refer to, whose files may be missing, and below those on
+	// disk.
 	for _, l := range r.logs { //pawl:unordered a maximum
-		for _, g := range l.view.segments { // its files may be missing, and its repair needs a new name
+		for _, g := range l.view.segments {
 			r.s.lastCompacted = max(r.s.lastCompacted, g.generation)
 		}
 	}
+	// deletedLog is set if a file was removed whose log no longer exists.
 	deletedLog := false
 	for _, n := range names {
 		id, at, generation, _, ok := parseSegmentName(n)
@@ -275,6 +299,8 @@ func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
 			continue
 		}
 		if r.extents[logsDir+"/"+n] {
+			// Another replay would read the file, so it stays until checkpoint 1, the first of this
+			// process.
 			r.s.obsolete = append(r.s.obsolete, obsoleteFile{logsDir + "/" + n, 1})
 			continue
 		}

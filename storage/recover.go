@@ -28,6 +28,7 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 		unsynced: map[LogID]checkpointNumber{}, quorum: quorumJournal{fs: fsys, cfg: cfg}}
 	s.logsDirDirty = true // a killed process may have left unsynced entries
 	var out Recovered
+	// A salvage rebuilds a corrupt store. If a crash has interrupted one, install the rest of its files.
 	if err := completeSalvage(fsys); err != nil {
 		return nil, out, err
 	}
@@ -51,10 +52,12 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err != nil {
 		return nil, out, err
 	}
+	// Opening the journal replays it: r.group applies each group to the logs in memory.
 	r := newReplay(s, c)
 	if s.journal, err = journal.Open(fsys, journalDir, s.cfg.journal(), from, r.group); err != nil {
 		return nil, out, err
 	}
+	// The names of the segment files may prove that the journal has lost its last groups.
 	if err := r.checkGenerations(s.journal.Seq(), s.journal.Pos()); err != nil {
 		return nil, out, err
 	}
@@ -62,13 +65,15 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := s.quorum.open(mark, &out); err != nil {
 		return nil, out, err
 	}
-	// Until here a failed start has kept the marker, as evidence for the next one.
+	// The clean-shutdown marker proves where both journals end. It is removed only now, so that a start
+	// that has failed earlier leaves that proof for the next one.
 	if err := removeClean(fsys); err != nil {
 		return nil, out, err
 	}
 	if err := r.reconcileFiles(from); err != nil {
 		return nil, out, err
 	}
+	// Appends with pawl.flush=os may not be durable. Sync those that survived, and truncate the others.
 	if err := r.recoverUnsynced(); err != nil {
 		return nil, out, err
 	}
@@ -89,6 +94,7 @@ func firstStart(fsys vfs.FS, cfg Config) ([]byte, error) {
 	if err := makeDirectories(fsys); err != nil {
 		return nil, err
 	}
+	// Replay starts at journal file 1, after group 0, and there are no logs.
 	payload := encodeCheckpointHead(cfg.IndexIntervalBytes, 1, 0, 0)
 	return payload, checkpoint.Write(fsys, checkpointName, payload)
 }
@@ -114,9 +120,10 @@ func laterStart(fsys vfs.FS, cfg Config) error {
 	if err := fsys.Remove(checkpointName + checkpoint.Suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove incomplete checkpoint: %w", err)
 	}
-	// A crash during the first start may have left the checkpoint without all subdirectories. Once
-	// any of them has a file they are all durable, so a missing one was lost. Only a node with
-	// other voters can start without its metadata log.
+	// A crash during the first start may have left the checkpoint without all subdirectories, so they are
+	// created again below. But once any of them has a file they are all durable. If the journal or the logs
+	// have files and the quorum directory is missing, it was therefore lost. Only a node that can copy the
+	// metadata log from other voters (ReplaceCorruptQuorum) may start without it.
 	used, err := usedDirectory(fsys)
 	if err == nil && used != "" && used != quorumDir && !cfg.ReplaceCorruptQuorum {
 		var names []string
@@ -138,7 +145,8 @@ func laterStart(fsys vfs.FS, cfg Config) error {
 	return nil
 }
 
-// usedDirectory returns a subdirectory that contains files, or "".
+// usedDirectory returns the first of the quorum, journal and logs directories that contains files, or "". A
+// missing directory counts as empty.
 func usedDirectory(fsys vfs.FS) (string, error) {
 	for _, dir := range []string{quorumDir, journalDir, logsDir} {
 		names, err := fsys.List(dir)
@@ -193,6 +201,8 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 		l := r.logs[id]
 		v := View{l.view}
 		rec := RecoveredLog{ID: id, View: v, Snapshot: l.snapshot}
+		// An incomplete log only lacks bytes that another replica can restore, so it needs its producer
+		// state too.
 		if l.view.damage == nil || l.view.incomplete {
 			var err error
 			if rec.After, err = l.afterSnapshot(); err != nil {
@@ -206,9 +216,11 @@ func (r *replay) recovered() ([]RecoveredLog, error) {
 	return out, nil
 }
 
-// afterSnapshot returns the batches appended since the log's partition snapshot. Corruption or an
-// I/O error takes the log offline.
+// afterSnapshot returns the batches appended since the log's partition snapshot, from which the partition
+// rebuilds its producer state. Corruption or a failed read takes the log offline, and is not returned.
 func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
+	// Replay has collected the batches from afterFrom on in l.after. If the snapshot is older, read those
+	// in between from the segments. condensedBatches drops old ones that do not affect producer state.
 	var before condensedBatches
 	if l.snapshotEnd < l.afterFrom && l.snapshotEnd < l.view.end {
 		assert.Reached("storage: batches since an older snapshot read from segments")
@@ -226,13 +238,15 @@ func (l *replayed) afterSnapshot() ([]BatchInfo, error) {
 			return nil, fmt.Errorf("batches of log %s: %w", l.view.log, err)
 		}
 	}
+	// Drop the batches that the snapshot already covers.
 	for len(l.after) > 0 && l.after[0].LastOffset < l.snapshotEnd {
 		l.after = l.after[1:]
 	}
 	return append(before.list(), l.after...), nil
 }
 
-// setDamage takes a log offline. It keeps the first cause.
+// setDamage takes a log offline. It keeps the first cause. A failed read also marks the log as unread,
+// which prevents checkpoints, so that the next Open tries again.
 func (l *replayed) setDamage(err error) {
 	if l.view.damage != nil {
 		return

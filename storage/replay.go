@@ -1,5 +1,13 @@
 package storage
 
+// This file is the first half of recovery: it applies the journal to the checkpoint, in memory. A journal
+// record describes an append in one of two ways. A kindBatches record holds a copy of the batches. An
+// extent record holds only their position, so replay must read them from the segment. Normally the segment
+// was synced before that record was written; with an unsynced extent (kindUnsynced) it was not.
+//
+// If an extent's batches are not in the segment, the log has a hole. That is not yet corruption, because a
+// later record may truncate the log below the hole, which would explain why the batches are gone.
+
 import (
 	"errors"
 	"fmt"
@@ -18,32 +26,37 @@ import (
 type replay struct {
 	s          *Store
 	logs       map[LogID]*replayed
-	groups     int64
-	bytes      int64
-	hasBatches bool // the journal has a kindBatches record
+	groups     int64 // journal groups applied
+	bytes      int64 // their total size
+	hasBatches bool  // the journal has a kindBatches record
 	// extents holds the names of the segments that extent records refer to. Another replay needs
 	// them, even if they no longer belong to a log.
 	extents map[string]bool
-	at      journal.Group
+	at      journal.Group // the group being applied, or the last one before it
 }
 
 // replayed is the state of one log during recovery.
 type replayed struct {
 	*Log
-	after     []BatchInfo   // every batch from afterFrom on
-	afterFrom record.Offset // the log end at the checkpoint, unless truncated below it
+	// after lists every batch from the offset afterFrom on, for rebuilding producer state. afterFrom is the
+	// log end offset at the checkpoint, or lower if the log was truncated since.
+	after     []BatchInfo
+	afterFrom record.Offset
 	// hole is set if an extent's batches are missing or unreadable. Replay then skips the log's
 	// appends, until a truncation to view.end or below makes the hole irrelevant.
-	hole      error
-	raised    logRecord       // the last kindStart that was skipped because of the hole
-	skipped   []record.Offset // base offsets of the kindReplace records skipped because of it
-	indexes   map[*segment]indexState
-	lost      error // the first short or missing file; see markIncomplete
+	hole    error
+	raised  logRecord       // the last kindStart that was skipped because of the hole
+	skipped []record.Offset // base offsets of the kindReplace records skipped because of it
+	// indexes describes the index of each segment that replay has sealed or truncated.
+	indexes map[*segment]indexState
+	// lostParts lists the segments whose files turn out to be short or missing after the replay, and lost
+	// is the error of the first. See markIncomplete.
+	lost      error
 	lostParts []part
 
-	// tailLost says that the hole is in an unsynced extent, which begins at lostFrom in the
-	// segment with the base offset lostSegment. Unless a later record proves a sync of that
-	// segment, the log ends there and is not corrupt.
+	// tailLost is set if the hole is in an unsynced extent, which a power failure may have lost. The extent
+	// begins at the offset lostFrom, in the segment with the base offset lostSegment. The log then ends at
+	// lostFrom and is not corrupt. A later record that proves a sync of that segment clears tailLost.
 	tailLost              bool
 	lostFrom, lostSegment record.Offset
 	// unsyncedFrom has the position from which each segment is not known to be synced.
@@ -93,13 +106,14 @@ func (r *replay) inconsistent(what string) error {
 		What: fmt.Sprintf("group %d: %s", r.at.Number, what)}
 }
 
-// apply applies one journal record to the in-memory state of its log. An extent record gives only the
-// position of batches, which must be read from their segment.
+// apply applies one journal record to the in-memory state of its log.
 func (r *replay) apply(rec logRecord) error {
 	l := r.logs[rec.log]
+	// The kinds from kindRoll on are written only by a store that uses the newest checkpoint format.
 	r.s.upgraded = r.s.upgraded || rec.kind >= kindRoll
 	switch {
 	case rec.kind == kindDelete && l != nil:
+		// If the id is used again, the new log must not reuse the names of this one's files.
 		r.s.deletedGenerations[rec.log] = l.view.generation + 1
 		delete(r.logs, rec.log)
 		delete(r.s.logs, rec.log)
@@ -108,18 +122,22 @@ func (r *replay) apply(rec logRecord) error {
 		r.reset(l, rec)
 		return nil
 	case l == nil && (rec.kind == kindBatches || rec.isExtent()) && rec.pos == 0:
+		// An append at the start of a segment creates an unknown log.
 		v := newLogState(r.s.newSegment(rec.log, rec.base, rec.generation))
 		l = &replayed{Log: &Log{view: v, snapshotEnd: rec.base}, afterFrom: rec.base, indexes: map[*segment]indexState{}}
 		r.logs[rec.log], r.s.logs[rec.log] = l, l.Log
 	case l == nil:
 		return r.inconsistent("log " + rec.log.String() + " is unknown")
 	}
+	// Any record of a log removes the mark by which a salvage has kept the log offline. A record may also
+	// prove that earlier unsynced extents were synced, which is all that a kindSynced is for.
 	l.clearMark()
 	l.noteSynced(rec)
 	switch {
 	case rec.kind == kindSynced:
 		return nil
 	case l.view.damage != nil:
+		// The log was already corrupt at the checkpoint. skip only keeps its file generation up to date.
 		l.skip(rec)
 		return nil
 	case rec.kind == kindTruncate:
@@ -130,6 +148,8 @@ func (r *replay) apply(rec logRecord) error {
 		l.view.compaction = rec.compaction
 		return nil
 	case l.hole != nil:
+		// Nothing can be appended after a hole. A new log start offset is saved until it is known where the
+		// log ends.
 		if rec.kind == kindStart {
 			l.raised = rec
 		}
@@ -145,6 +165,8 @@ func (r *replay) apply(rec logRecord) error {
 // grow applies an append or a roll.
 func (r *replay) grow(l *replayed, rec logRecord) error {
 	v := l.view
+	// A record for another segment implies a roll. It must be at the start of a segment that begins at the
+	// log end offset, and the segment that it seals must not be empty.
 	if v.active.base != rec.base || v.active.generation != rec.generation {
 		if rec.pos != 0 || rec.base != v.end || v.size == 0 {
 			return r.inconsistent(fmt.Sprintf("log %s: no segment %d.%d", rec.log, rec.base, rec.generation))
@@ -160,6 +182,7 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 		return nil
 	}
 	if rec.isExtent() {
+		// Another replay would read this file too, so it must stay until this process's first checkpoint.
 		v.active.neededUntil = 1
 		r.extents[v.active.name()] = true
 		return l.growExtent(rec)
@@ -176,15 +199,15 @@ func (r *replay) grow(l *replayed, rec logRecord) error {
 	return nil
 }
 
+// add appends a batch from the journal to the log's state. The segment file is written later.
 func (l *replayed) add(b record.Batch) {
 	l.view.add(b, l.view.active.interval)
 	l.view.active.size = l.view.size
 	l.after = append(l.after, infoOf(b))
 }
 
-// growExtent adds the batches of an extent, which only its segment holds. If a synced extent is
-// missing, a later truncation must have removed it; an unsynced one may also have been lost with
-// the page cache. An I/O error proves neither, so this process cannot replay the log further.
+// growExtent adds the batches of an extent, which it reads from their segment. If they are missing, invalid
+// or unreadable, it sets l.hole and returns nil, so that the replay of other logs continues.
 func (l *replayed) growExtent(rec logRecord) error {
 	v := l.view
 	f, err := v.active.open()
@@ -192,6 +215,7 @@ func (l *replayed) growExtent(rec logRecord) error {
 		return err // may not be specific to the log, such as too many open files
 	}
 	w := walker{file: f, name: v.active.name(), pos: rec.pos, end: rec.pos + rec.len}
+	// An unsynced extent is verified whole, so it is read in large chunks.
 	if rec.kind == kindUnsynced {
 		l.noteUnsynced(rec)
 		w.chunk = streamChunk
@@ -199,10 +223,14 @@ func (l *replayed) growExtent(rec logRecord) error {
 	if err == nil {
 		err = l.addExtent(rec, &w)
 	}
+	// An earlier process wrote these bytes, so they must be verified before they are served. View.Find
+	// would serve the batches in v.tail without that check.
 	v.active.verifyBelow, v.tail = w.pos, nil
 	switch {
 	case err == nil:
 	case isDiskError(err):
+		// An I/O error does not prove that the batches are gone, so the log is only offline for this
+		// process.
 		l.hole = err
 	default:
 		assert.Reached("storage: extent data missing")
@@ -227,6 +255,8 @@ func (l *replayed) addExtent(rec logRecord, w *walker) error {
 			return fmt.Errorf("batch ends at offset %d, journal has %d", h.NextOffset(), rec.offset)
 		}
 		headers = crc32.Update(headers, castagnoli, h)
+		// Read the whole batch and check its CRC if it may be torn, or if it is a transaction marker, whose
+		// record is needed for producer state.
 		if h.Control() || rec.kind == kindUnsynced {
 			if h, err = w.verified(); err != nil {
 				return err
@@ -253,6 +283,8 @@ func (l *replayed) addHeader(h record.Batch, size int64) {
 // truncate applies a kindTruncate. A truncation that removes a hole lets the log's replay resume.
 func (r *replay) truncate(l *replayed, rec logRecord) error {
 	if l.hole != nil {
+		// The hole stays if the truncation keeps part of it, or part of a compacted segment whose
+		// kindReplace was skipped. l.view.end is where the hole begins.
 		if rec.offset > l.view.end || len(l.skipped) > 0 && rec.offset > slices.Min(l.skipped) {
 			l.skip(rec)
 			return nil
@@ -260,22 +292,28 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 		l.hole, l.skipped, l.tailLost = nil, nil, false
 	}
 	v := l.view
+	// A truncation cannot be beyond the log end. It can be at the log end only if the active segment is
+	// empty, if all records are deleted, or if it just seals the active segment (rec.cut).
 	if rec.offset > v.end || rec.offset == v.end && v.size > 0 && v.start < v.end && !rec.cut {
 		return r.inconsistent(fmt.Sprintf("log %s: truncated to %d, ends at %d", rec.log, rec.offset, v.end))
 	}
+	// cut is the segment that the truncation shortens, or nil if it ends on a segment boundary.
 	after, _, cut := v.truncated(rec)
 	if (cut != nil) != rec.cut {
 		return r.inconsistent(fmt.Sprintf("log %s: no segment %d.%d to truncate", rec.log, rec.base, rec.generation))
 	}
-	// The truncation ends inside a segment. Its index keeps rec.entries entries, the last being
-	// rec.last.
+	// The shortened segment's index keeps rec.entries entries. The last is replaced with rec.last, because
+	// it may now cover fewer batches.
 	if cut != nil {
+		// m is the index before the truncation. A segment that is neither active nor in l.indexes was
+		// sealed before the checkpoint, so its file has all entries.
 		m, sealed := l.indexes[cut]
 		if cut == v.active {
 			m = indexState{v.indexed, v.pending}
 		} else if !sealed {
 			m = indexState{onFile: cut.entries}
 		}
+		// k is the position of rec.last in m.entries. It is negative if that entry is in the file.
 		switch k := rec.entries - 1 - m.onFile; {
 		case k < 0:
 			m.onFile, m.entries = rec.entries-1, []indexEntry{rec.last}
@@ -288,6 +326,8 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 	}
 	l.view = after
 	l.trimAfter()
+	// Drop a partition snapshot that covers truncated batches, and apply the log start offset that was
+	// saved during a hole, if any.
 	l.forgetSnapshot()
 	l.raise(l.raised)
 	l.raised = logRecord{}
@@ -302,7 +342,8 @@ func (l *replayed) trimAfter() {
 	l.afterFrom = min(l.afterFrom, l.view.end)
 }
 
-// raise applies a kindStart, which advances the log start offset.
+// raise applies a kindStart, which advances the log start offset, at most to the log end. It does nothing
+// for the zero record.
 func (l *replayed) raise(rec logRecord) {
 	if rec.offset > l.view.start {
 		after, _ := l.view.raised(min(rec.offset, l.view.end))

@@ -79,6 +79,7 @@ func Read(fsys vfs.FS, name string) ([]byte, error) {
 	return payload, nil
 }
 
+// dir returns the directory of a file. A vfs.FS names its root "".
 func dir(name string) string {
 	if d := path.Dir(name); d != "." {
 		return d
@@ -97,6 +98,8 @@ func encode(payload []byte) []byte {
 
 // Decode verifies the bytes of a file and returns its payload.
 func Decode(b []byte) ([]byte, error) {
+	// The last byte of the magic is the format version. If only that differs, another release wrote the
+	// file.
 	if n := len(magic) - 1; len(b) >= headerSize && string(b[:n]) == magic[:n] && b[n] != magic[n] {
 		return nil, fmt.Errorf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], magic[n:])
 	}

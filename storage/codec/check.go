@@ -54,6 +54,8 @@ func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Si
 		facts, sizes, err = record.Measure(payload, b.Count(), b.BaseTimestamp())
 		return err
 	}
+	// decompressPortable also rejects data that some clients cannot read. The decompressed size is not
+	// known beforehand, so try with the lower limit first, and repeat under the lock if that is exceeded.
 	err = withPayload(decompressPortable, b, min(maxBytes, concurrentBytes), measure)
 	if maxBytes > concurrentBytes && errors.Is(err, ErrTooLarge) {
 		oversizedMu.Lock()

@@ -34,7 +34,9 @@ var lz4Writers = sync.Pool{New: func() any {
 }}
 
 func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
-	// The library also reads lz4's legacy format, which Kafka's clients cannot.
+	// A frame starts with the magic, the flags in src[4], a block size code, and optionally the content
+	// size. Check the magic here, because the library also reads lz4's legacy format, which Kafka's clients
+	// cannot.
 	if len(src) < lz4HeaderBytes || binary.LittleEndian.Uint32(src) != lz4Magic {
 		return nil, corrupt(LZ4, "no frame header")
 	}
@@ -43,8 +45,8 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 		declared = binary.LittleEndian.Uint64(src[6:])
 	}
 	r := lz4Readers.Get().(*reader[*lz4.Reader])
-	// Return the reader to the pool only after independent blocks. After linked blocks, Reset keeps
-	// their window, and the next frame could read that data.
+	// Return the reader to the pool only if the frame's blocks are independent. Linked blocks refer to
+	// earlier output, which the reader keeps even after Reset, so the next frame could read that data.
 	if src[4]&lz4IndependentBit != 0 {
 		defer lz4Readers.Put(r)
 	}
@@ -55,10 +57,13 @@ func decompressLZ4(dst, src []byte, maxBytes int) ([]byte, error) {
 	return out, decodeError(LZ4, err)
 }
 
+// compressLZ4 appends one frame to dst. level is Kafka's compression.lz4.level, or 0 for the default.
 func compressLZ4(dst, src []byte, level int) []byte {
 	effort := lz4.Fast
 	if level > 0 && level != lz4FastLevel {
-		// Level1 already searches as deep as the reference encoder's level 10.
+		// The library's Level1 already searches as deep as the reference encoder's level 10, and each
+		// further level is twice the previous one. So levels up to 10 become Level1, and 13 and above
+		// Level4.
 		effort = lz4.Level1 << min(max(level-10, 0), 3)
 	}
 	w := lz4Writers.Get().(*writer[*lz4.Writer])

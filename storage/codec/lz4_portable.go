@@ -35,12 +35,15 @@ var lz4Blocks = sync.Pool{New: func() any { return new([lz4CommonBlockBytes]byte
 // functions.
 func decompressCommonLZ4(dst, src []byte, maxBytes int) (out []byte, ok bool) {
 	src, ok = bytes.CutPrefix(src, []byte(lz4CommonHeader))
+	// Each block starts with its length in four bytes. A zero is the end mark, which nothing may follow.
 	for out = dst[:0]; ok && len(src) >= 4; {
 		header := binary.LittleEndian.Uint32(src)
 		n := int(header &^ lz4StoredBit)
 		if src = src[4:]; header == 0 {
 			return out, len(src) == 0
 		}
+		// Give up on a block that is empty, truncated or too large, or that could take the output beyond
+		// maxBytes.
 		if n == 0 || n > min(len(src), lz4CommonBlockBytes) || len(out) > maxBytes-lz4CommonBlockBytes {
 			break
 		}
@@ -71,6 +74,8 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	dst = slices.Grow(dst, lz4CommonBlockBytes)
 	out := dst[len(dst):][:lz4CommonBlockBytes]
 	size, err := lz4.UncompressBlock(scratch[:len(block)], out)
+	// The position of the last match is the one rule left. Only if it is in doubt does lz4BlockSize check
+	// it.
 	if err != nil || size < lz4LastLiterals || mayMatchLate(block, size) && lz4BlockSize(block, lz4CommonBlockBytes) < 0 {
 		return nil, false
 	}
@@ -78,9 +83,10 @@ func appendPortableBlock(dst, block []byte) ([]byte, bool) {
 	return dst[:len(dst)+size], true
 }
 
-// mayMatchLate reports whether the last match of a block could start within lz4LastMatch bytes of the
-// end of the output buffer. size is the block's decompressed size. It looks for a possible final token
-// with so few literals, and so may report false positives.
+// mayMatchLate reports whether the last match of a block could start within lz4LastMatch bytes of the end
+// of the output buffer. size is the block's decompressed size. That takes a nearly full block that ends in
+// few literals. For each such count, it checks whether the byte before that many literals could be their
+// token. It may therefore report false positives.
 func mayMatchLate(block []byte, size int) bool {
 	for literals := lz4LastLiterals; size-literals-lz4MinMatch > lz4CommonBlockBytes-lz4LastMatch; literals++ {
 		if token := block[len(block)-literals-1]; int(token>>4) == literals {
@@ -90,8 +96,8 @@ func mayMatchLate(block []byte, size int) bool {
 	return false
 }
 
-// lz4Violation describes why some client cannot read src, which decompresses to size
-// bytes, or returns "". src must be exactly one frame: Java ignores trailing bytes, and
+// lz4Violation describes why some client cannot read src, or returns "". The caller has already
+// decompressed src to size bytes. src must be exactly one frame: Java ignores trailing bytes, and
 // librdkafka fails on them.
 func lz4Violation(src []byte, size int) string {
 	flags, descriptor := src[4], src[5]
@@ -103,12 +109,16 @@ func lz4Violation(src []byte, size int) string {
 	case flags&0xc3 != lz4Version || descriptor&0xcf != 0x40:
 		return "a dictionary, a reserved bit or an unknown version in the frame header"
 	}
+	// The codes 4 to 7 stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.
 	maxBlockBytes := 1 << (8 + 2*(descriptor>>4))
 	at := lz4HeaderBytes + 8*bit(flags, lz4SizeBit)
+	// Walk the blocks, each of which starts with its length in four bytes. size counts down the output that
+	// they have not yet accounted for.
 	for at <= len(src)-4 {
 		header := binary.LittleEndian.Uint32(src[at:])
 		n := int(header &^ lz4StoredBit)
 		if at += 4; n == 0 {
+			// A length of 0 ends the frame. Output that is left over came from a later one.
 			if size != 0 {
 				return "data after the first end mark"
 			}
@@ -141,16 +151,22 @@ func bit(flags, mask byte) int { return int(min(flags&mask, 1)) }
 // independent or breaks the reference decoder's rules for the end of a block.
 func lz4BlockSize(block []byte, maxBytes int) (size int) {
 	for at := 0; at < len(block); {
+		// Read one sequence; size is the output so far. A length of 15 in the token continues in further
+		// bytes.
 		literals, match := int(block[at]>>4), int(block[at]&15)
 		if at++; literals == 15 {
 			literals, at = lz4Length(block, at)
 		}
+		// Skip the literals. The last sequence ends with them, and has no match.
 		if at, size = at+literals, size+literals; at == len(block) && size <= maxBytes {
 			return size
 		}
+		// Skip the match offset. At least a token and the final literals must follow it, and the match must
+		// not start too close to the end of the output buffer.
 		if at += 2; at+1+lz4LastLiterals > len(block) || size > maxBytes-lz4LastMatch {
 			break
 		}
+		// A match that reaches back beyond the block's own output would depend on an earlier block.
 		if offset := int(binary.LittleEndian.Uint16(block[at-2:])); offset == 0 || offset > size {
 			break
 		}
@@ -159,6 +175,7 @@ func lz4BlockSize(block []byte, maxBytes int) (size int) {
 				break
 			}
 		}
+		// The match must leave room for the final literals.
 		if size += lz4MinMatch + match; size > maxBytes-lz4LastLiterals {
 			break
 		}

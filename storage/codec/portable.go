@@ -1,5 +1,8 @@
 package codec
 
+// This file checks that compressed data is portable: that the Java consumer and librdkafka can both read
+// it. A produced batch that they cannot read would block them at its offset.
+
 import (
 	"bytes"
 	"encoding/binary"
@@ -55,6 +58,7 @@ func gzipViolation(src []byte) string {
 	defer gzipReaders.Put(r)
 	defer r.src.Reset(nil)
 	r.src.Reset(src)
+	// Decode one member at a time, and count the consecutive empty ones.
 	for empty := 0; r.dec.Reset(&r.src) == nil; {
 		r.dec.Multistream(false)
 		if n, _ := r.dec.WriteTo(io.Discard); n > 0 {
@@ -69,6 +73,8 @@ func gzipViolation(src []byte) string {
 // snappyViolation describes why some client cannot read src, or returns "". src must have been
 // decompressed successfully, so its framing is valid.
 func snappyViolation(src []byte) string {
+	// src is one raw block, or has the Java client's xerial framing: a header, and then blocks that each
+	// start with their length in four bytes. The header may recur between blocks.
 	if !isXerial(src) {
 		return snappyBlockViolation(src)
 	}
@@ -89,9 +95,12 @@ func snappyViolation(src []byte) string {
 	return ""
 }
 
-// snappyBlockViolation describes why a standard snappy decoder would reject block, or
-// returns "". It mainly looks for S2's repeat extension: a short copy with offset 0, which
-// reuses the previous offset.
+// snappyBlockViolation describes why a standard snappy decoder would reject block, or returns "". Pawl
+// decodes with S2, a superset of snappy, so this mainly looks for S2's repeat extension: a short copy with
+// offset 0, which reuses the previous offset.
+//
+// A block is its decompressed length as a varint, followed by elements. Each is a literal or a copy, and
+// starts with a tag byte.
 func snappyBlockViolation(block []byte) string {
 	_, at := binary.Uvarint(block)
 	if at > binary.MaxVarintLen32 {
@@ -99,15 +108,17 @@ func snappyBlockViolation(block []byte) string {
 	}
 	for at < len(block)-1 {
 		tag := int(block[at])
-		if tag&0xe3|int(block[at+1])<<8 == 1 { // a two-byte copy whose 11 offset bits are zero
+		// This is a two-byte copy (the tag's low bits are 01) whose offset is zero. The offset is the tag's
+		// top three bits and the next byte.
+		if tag&0xe3|int(block[at+1])<<8 == 1 {
 			return "an S2 repeat"
 		}
 		if size := snappyElementBytes[tag]; size > 0 {
 			at += int(size)
 			continue
 		}
-		// A long literal: the values 60 to 63 in the tag's upper bits mean that 1 to 4 bytes of length
-		// follow.
+		// A long literal: the values 60 to 63 in the tag's upper six bits mean that 1 to 4 bytes follow,
+		// which hold the length minus one.
 		var length [4]byte
 		width := copy(length[:tag>>2-59], block[at+1:])
 		at += 1 + width + int(binary.LittleEndian.Uint32(length[:])) + 1
@@ -115,8 +126,9 @@ func snappyBlockViolation(block []byte) string {
 	return ""
 }
 
-// snappyElementBytes is the size of an element by its tag, or 0 for a literal whose
-// length follows the tag.
+// snappyElementBytes is the size of an element by its tag, or 0 for a literal whose length follows the tag.
+// A tag's low two bits are 1, 2 or 3 for a copy of 2, 3 or 5 bytes, and 0 for a literal. The other bits of
+// a short literal's tag hold its length minus one.
 var snappyElementBytes = func() (sizes [256]uint8) {
 	for tag := range sizes {
 		if kind := tag & 3; kind > 0 {

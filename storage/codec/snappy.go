@@ -27,6 +27,7 @@ func decompressSnappy(dst, src []byte, maxBytes int) ([]byte, error) {
 	if !isXerial(src) {
 		return appendSnappyBlock(dst, src, maxBytes)
 	}
+	// Add up the declared sizes of the blocks first, so that the output is allocated once.
 	total, err := foldChunks(src, 0, func(total int, block []byte) (int, error) {
 		n, err := snappyBlockSize(block, maxBytes-total)
 		return total + n, err

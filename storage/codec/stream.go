@@ -83,6 +83,7 @@ func readAll(r io.Reader, dst []byte, initial, maxBytes int) ([]byte, error) {
 	}
 }
 
+// expectEOF is called once maxBytes have been read. It returns ErrTooLarge if r has any more.
 func expectEOF(r io.Reader, maxBytes int) error {
 	var one [1]byte
 	for {

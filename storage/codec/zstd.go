@@ -49,6 +49,7 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 	defer zstdDecoders.Put(d)
 	for {
 		out, err := d.DecodeAll(src, dst)
+		// DecodeAll never grows dst. After an error, done is how much it had decoded.
 		done, size := len(out), cap(dst)
 		switch {
 		case done > maxBytes:
@@ -56,8 +57,9 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 		case err == nil:
 			return out, nil
 		case size < limit && (errors.Is(err, zstd.ErrDecoderSizeExceeded) || size-done < zstdMaxBlockBytes):
-			// The buffer may have been too small for the next block. Decoding cannot resume, so
-			// start again. Geometric growth bounds the total cost of the retries.
+			// The decoder has reported that the buffer is too small, or has failed with less than a block
+			// of space left, which may mean the same. Decoding cannot resume, so start again with a larger
+			// buffer. Geometric growth bounds the total cost of the retries.
 			dst = make([]byte, 0, min(max(4*size, done+2*zstdMaxBlockBytes), limit))
 		case errors.Is(err, zstd.ErrDecoderSizeExceeded):
 			return nil, tooLarge(maxBytes)

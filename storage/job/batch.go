@@ -58,6 +58,8 @@ func (j FindInvalid) String() string {
 	return fmt.Sprintf("find invalid records ticket=%d max=%d", j.Ticket, j.MaxRecords)
 }
 
+// run returns the recompressed batch, or nil if it exceeds MaxBytes, and its size. The size of an
+// uncompressed result is known beforehand, so an oversized one is never built.
 func (j Recompress) run() (record.Batch, int64, error) {
 	if size := record.HeaderSize + j.PayloadBytes; j.Codec == codec.None && size > j.MaxBytes {
 		return nil, int64(size), nil

@@ -38,8 +38,8 @@ type Job interface {
 	fmt.Stringer
 }
 
-// Ticket is an opaque id that matches a result to the request waiting for it. Each ticket returns
-// exactly once.
+// Ticket is an id that the event loop puts in a job to match its result to the request waiting for it. This
+// package does not interpret it. Each ticket returns exactly once, in Result.Job.
 type Ticket uint64
 
 // The basic kinds of job. A partition snapshot is the encoded producer and transaction state of a log.
@@ -61,14 +61,14 @@ type (
 		Early   bool // the caller wants an early result; see Result
 	}
 
-	// Truncate removes every batch that extends beyond End. If Replay is not 0, the result also has
-	// the input for rebuilding producer state, with Replay batches per producer. Collecting that
-	// may be slow.
+	// Truncate removes every batch that extends beyond End. If Replay is not 0, the result also has the
+	// input for rebuilding producer state, in Snapshot and After. Replay is then the number of data batches
+	// to return per producer. Collecting them may be slow.
 	Truncate struct {
 		Log       storage.LogID
 		End       record.Offset
 		Replay    int
-		Committed record.Offset // the high watermark; see storage.Store.ProducerHistory
+		Committed record.Offset // the high watermark; transactions committed below it are left out of After
 	}
 
 	// Reset discards the contents of a log, even a corrupt one, and leaves it empty at Start.

@@ -106,7 +106,8 @@ const (
 	unknownLog
 	corrupt
 
-	// logErrors leave a log unchanged; rewriteErrors end the replacement of a segment.
+	// logErrors are those after which a change to a log has had no effect. rewriteErrors are those that
+	// abandon the replacement of a segment, by a repair or a split.
 	logErrors     = noSpace | notNext | unread | corrupt
 	rewriteErrors = noSpace | unread | gone
 )
@@ -127,7 +128,8 @@ func (r *Result) Fatal() bool {
 	return !ok || !j.survives().has(r.Err)
 }
 
-// DropsSegments returns the log of a job that may leave files for the next checkpoint to remove.
+// DropsSegments reports whether a job may leave obsolete files for the next checkpoint to remove, and
+// returns the job's log.
 func DropsSegments(j Job) (storage.LogID, bool) {
 	switch j := j.(type) {
 	case Truncate:
@@ -146,7 +148,9 @@ func DropsSegments(j Job) (storage.LogID, bool) {
 		return j.Log, true
 	case SwapRewrite:
 		return j.Log, true
-	case Split: // its checkpoint may have replaced a running one, and then failed
+	case Split:
+		// A split removes its own files. But its checkpoint supersedes a pending one, and if it then fails,
+		// the removals of that one are left for the next.
 		return j.Log, true
 	}
 	return storage.LogID{}, false

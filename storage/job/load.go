@@ -31,6 +31,7 @@ func (j Load) run() Result {
 	res := Result{Job: j, Next: j.From}
 	for rest := buf; len(rest) > 0; {
 		b, after, err := record.Cut(rest)
+		// Only the region's first batch may start before the expected offset.
 		if err == nil && !hasExpectedOffset(b, res.Next, len(rest) == len(buf)) {
 			err = fmt.Errorf("offsets from %d to %d, want %d", b.BaseOffset(), b.NextOffset()-1, res.Next)
 		}

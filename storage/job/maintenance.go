@@ -17,7 +17,7 @@ type (
 		Plan *storage.CompactionPlan
 	}
 
-	// Swap installs the output of a Compact whose result asked for it.
+	// Swap installs a compacted segment. It must follow a Compact whose result has Progress.Swap.
 	Swap struct{ Log storage.LogID }
 
 	// StopCompaction abandons the current pass and releases the cleaner's memory.
@@ -79,8 +79,8 @@ func (j Delete) addTo(e *storage.Edits)     { e.Delete(j.Log) }
 func (j Roll) addTo(e *storage.Edits)       { e.Roll(j.Log) }
 func (j Resume) addTo(e *storage.Edits)     { e.Resume(j.Log) }
 
-// edit commits the longest prefix of jobs that are editJobs of distinct logs with one sync, and
-// returns their results. It returns nil if the first job is not an editJob.
+// edit commits the longest prefix of jobs that are editJobs of distinct logs with one sync, and returns
+// their results. It returns nil if the first job is not an editJob, or if the store is not open.
 func edit(st *storage.Store, jobs []Job) []Result {
 	if _, ok := jobs[0].(editJob); !ok || st == nil {
 		return nil
@@ -91,6 +91,7 @@ func edit(st *storage.Store, jobs []Job) []Result {
 		if !ok || seen[e.logID()] || bytes >= groupBytes {
 			break
 		}
+		// Only a RaiseStart has a journal record of significant size, because of its partition snapshot.
 		if raise, ok := j.(RaiseStart); ok {
 			bytes += len(raise.Deleted)
 		}
@@ -102,7 +103,7 @@ func edit(st *storage.Store, jobs []Job) []Result {
 	for i, c := range committed {
 		results[i] = Result{Job: jobs[i], View: c.View, Err: c.Err}
 		if errors.Is(c.Err, storage.ErrNoSpace) && len(committed) > 1 {
-			// A single edit may still fit, and deleting is what frees a full disk.
+			// Retry the edit by itself. It may still fit, and deleting is what frees a full disk.
 			results[i] = edit(st, jobs[i:i+1])[0]
 		}
 	}

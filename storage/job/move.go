@@ -7,8 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Jobs that move a log between directories. Export runs in the source; CopyIn and Import run in
-// the target.
+// Jobs that move a log between the data directories of a node, by building a copy of it in the target.
+// ReadBatches and Export run in the source; CopyIn and Import run in the target.
 type (
 	// ReadBatches reads verified copies of the source's batches, from the one that holds From, up to
 	// about MaxBytes.

@@ -2,8 +2,10 @@ package job
 
 import "slices"
 
-// A commit group is a run of appends that become durable with one sync. Groups overlap, within these
-// limits. A write shares the next sync only if its group has begun, so many small groups must fit.
+// A commit group is a series of appends that become durable with one sync of the journal. It is in flight
+// from when its segments are written until that sync. Several groups may be in flight, within these limits.
+// MaxFlights is high because the groups in flight can share a sync, whereas an append that is still queued
+// must wait for a later one.
 const (
 	// MaxFlights is how many commit groups may be in flight.
 	MaxFlights = 32
@@ -12,11 +14,13 @@ const (
 	MaxLargeFlights = 4
 )
 
-// Queue schedules the jobs of one ordered I/O queue. Commit groups overlap within the limits above,
-// and any other job waits until all of them have finished. It does no I/O and no locking, so the
-// production host and the simulator both use it. The zero Queue is empty.
+// Queue schedules the jobs of one ordered I/O queue. Commit groups overlap within the limits above, and any
+// other job waits until all of them have finished. It does no I/O and no locking, so the production host
+// and the simulator both use it. The zero Queue is empty.
 //
-// A worker calls Take, and then either begins a commit group and calls Began, or calls RunsAlone.
+// While Runnable is true, a worker calls Take and passes the jobs to Begin. If that starts a commit group,
+// the worker calls Began, and Finished once the group is committed. Otherwise it calls RunsAlone, and
+// passes the jobs to Run if that returns true.
 type Queue struct {
 	jobs     []Job
 	inFlight []bool // whether each commit group is large, oldest first
@@ -42,7 +46,8 @@ func (q *Queue) Runnable() bool { return len(q.jobs) > 0 && q.waitsFor == nothin
 // Idle reports whether no job is queued and no commit group is in flight.
 func (q *Queue) Idle() bool { return len(q.jobs)+len(q.inFlight) == 0 }
 
-// Take removes and returns all queued jobs. It returns none if no commit group may begin.
+// Take removes and returns all queued jobs. If too many commit groups are in flight, it returns none, and
+// the queue is not runnable until one has finished.
 func (q *Queue) Take() []Job {
 	if len(q.jobs) > 0 && (len(q.inFlight) == MaxFlights || q.large > MaxLargeFlights) {
 		q.waitsFor = oneCommit
@@ -62,8 +67,8 @@ func (q *Queue) Began(large bool, rest []Job) {
 	q.putBack(rest)
 }
 
-// RunsAlone reports whether taken jobs that cannot overlap with commit groups may run now. If not,
-// it puts them back.
+// RunsAlone reports whether taken jobs that cannot overlap with commit groups may run now. If not, it puts
+// them back, and the queue is not runnable until all groups have finished.
 func (q *Queue) RunsAlone(jobs []Job) bool {
 	if len(q.inFlight) == 0 {
 		return true
@@ -73,7 +78,8 @@ func (q *Queue) RunsAlone(jobs []Job) bool {
 	return false
 }
 
-// Finished records that the oldest commit group has finished.
+// Finished records that the oldest commit group has finished. That ends a wait for one group and, if it was
+// the last, a wait for all.
 func (q *Queue) Finished() {
 	if q.inFlight[0] {
 		q.large--

@@ -7,8 +7,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Jobs that repair a damaged range of a log from another replica. At most one Rewrite,
-// SwapRewrite or StopRewrite may be outstanding, and none when Close is submitted.
+// Jobs that repair a damaged range of a log from another replica. Inspect locates the damage, ReadCopy
+// reads those offsets on the other replica, and Patch writes them in place. If the segment must be replaced
+// instead, Rewrite builds a new one in steps, and SwapRewrite installs it.
+//
+// At most one Rewrite, SwapRewrite or StopRewrite may be outstanding, and none when Close is submitted.
 type (
 	// Inspect verifies part of a segment to locate corruption. It starts at From, or at the position
 	// of Near if that is set. Its result has Repair even if it has an error.
@@ -29,16 +32,18 @@ type (
 		From, To record.Offset
 	}
 
-	// Patch overwrites the corruption that an Inspect has located with another replica's Copy. If the
-	// segment must be replaced instead, the result asks for a Rewrite.
+	// Patch overwrites the corruption that an Inspect has located with another replica's batches. Damage is
+	// the Repair of that Inspect's result. If the segment must be replaced instead, the result has
+	// Repair.Rewrite. If it has neither that nor Repair.CopiedBytes, the batches were unusable.
 	Patch struct {
 		Log    storage.LogID
 		Damage storage.RepairProgress
 		Copy   storage.Copy
 	}
 
-	// Rewrite does one step of building a replacement for a corrupt sealed segment. Only the first
-	// step has View and From.
+	// Rewrite does one step of building a replacement for a corrupt sealed segment. Only the first step has
+	// View and From, which select the segment. If the result's Repair has a range of offsets, the next step
+	// must have another replica's batches for it in Copy.
 	Rewrite struct {
 		Log  storage.LogID
 		View storage.View
@@ -46,7 +51,7 @@ type (
 		Copy storage.Copy
 	}
 
-	// SwapRewrite installs the output of a Rewrite whose result asked for it.
+	// SwapRewrite installs the new segment. It must follow a Rewrite whose result has Repair.Swap.
 	SwapRewrite struct{ Log storage.LogID }
 
 	// StopRewrite abandons the current rewrite.

@@ -26,9 +26,10 @@ var errNoStore = errors.New("store is not open")
 // groupBytes is the approximate maximum size of a commit group's batches.
 const groupBytes = 8 << 20
 
-// Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one
-// commit group, as do consecutive deletions and rolls. Different lanes may run concurrently, and so
-// may several calls for Reads. Recover must run alone, before all other jobs.
+// Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one commit
+// group, with one sync. Consecutive small changes to different logs, such as deletions and rolls, share a
+// sync too; see edit. Different lanes may run concurrently, and so may several calls for Reads. Recover
+// must run alone, before all other jobs.
 func Run(h *Holder, jobs []Job) []Result {
 	var out []Result
 	for len(jobs) > 0 {
@@ -79,10 +80,12 @@ type Flight struct {
 	group *storage.Group // nil if there is no store
 }
 
-// Begin lets a host overlap commit groups. It begins a group with the leading appends, and returns
-// the remaining jobs. Overlapping pays only if the group is large, or if it is for replicated
-// partitions, where other replicas wait for it. Otherwise Begin returns nil and all the jobs, which
-// the host must pass to Run once every flight has finished. Begin does not retain the slice.
+// Begin lets a host overlap commit groups. It begins a group with the leading appends, and returns the
+// remaining jobs. The host then calls the flight's Early, SyncSegments and Finish.
+//
+// Overlapping pays only if the group is large, or if other replicas wait for it: on a leader the append
+// then has Early, and on a follower Fetched. Otherwise Begin returns nil and all the jobs, which the host
+// must pass to Run once every flight has finished. Begin does not retain the slice.
 func Begin(h *Holder, jobs []Job) (*Flight, []Job) {
 	n := leadingAppends(jobs)
 	bytes, replicated := int64(0), false
@@ -151,6 +154,7 @@ func (f *Flight) Finish() []Result {
 	return out
 }
 
+// runOne runs a job that shares no sync with others. Appends and edits are handled by Run.
 func runOne(h *Holder, j Job) Result {
 	r := Result{Job: j}
 	st := h.store.Load()
@@ -263,6 +267,7 @@ func (h *Holder) open(j Recover) (*storage.Recovered, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Give the current time to the segments whose append times were not recovered.
 	st.Stamp(j.Now)
 	h.store.Store(st)
 	return &recovered, nil

@@ -94,6 +94,8 @@ func decodeFileHeader(b []byte) (seq Seq, first uint64, ok bool) {
 
 // headerFault describes why a file's header is invalid.
 func headerFault(b []byte) string {
+	// The last byte of the magic is the format version. If only that differs, another release wrote the
+	// file.
 	if n := len(fileMagic) - 1; len(b) >= sectorSize && string(b[:n]) == fileMagic[:n] && b[n] != fileMagic[n] {
 		return fmt.Sprintf("unsupported format version %q, want %q: run the release that wrote it", b[n:n+1], fileMagic[n:])
 	}
@@ -184,6 +186,7 @@ func decodeGroup(buf []byte, seq Seq) (Group, error) {
 	}
 	body := buf[:groupHeader+length]
 	if escapes > 0 {
+		// Undo escape in a copy: put the magic back at the start of each listed sector.
 		body = append([]byte(nil), body...)
 		for list := buf[groupHeader+length : whole]; len(list) > 0; list = list[4:] {
 			at := int64(binary.BigEndian.Uint32(list)) * sectorSize

@@ -47,15 +47,15 @@ type Journal struct {
 
 	file    vfs.File
 	seq     Seq
-	pos     int64  // position of the next group
-	size    int64  // of the file
-	next    uint64 // number of the next group
-	durable uint64 // every group up to this one is synced
-	full    bool   // preallocation hit a full disk, and is not retried in this file
-	room    atomic.Int64
-	err     error // the first fatal error; Append, Sync and Rotate return it from then on
+	pos     int64        // position of the next group
+	size    int64        // of the file
+	next    uint64       // number of the next group
+	durable uint64       // every group up to this one is synced
+	full    bool         // preallocation hit a full disk, and is not retried in this file
+	room    atomic.Int64 // see Room
+	err     error        // the first fatal error; Append, Sync and Rotate return it from then on
 
-	syncedSize int64 // as written in the file's header sector
+	syncedSize int64 // a size that the file is known to have durably, as written in its header sector
 
 	mu     sync.Mutex
 	old    []Seq // earlier files that recovery may need, ascending; guarded by mu
@@ -73,6 +73,7 @@ type Draft struct {
 func (d *Draft) Begin(sizeBytes int) {
 	const keep = 16 << 20 // a larger buffer is released when groups are small again
 	if need := groupHeader + sizeBytes; cap(d.buf) < need || cap(d.buf) > keep && sizeBytes < keep/4 {
+		// Leave a quarter more for the next groups, and two sectors for padding and escapes.
 		d.buf = make([]byte, groupHeader, need*5/4+2*sectorSize)
 	}
 	d.buf, d.count = d.buf[:groupHeader], 0
@@ -89,10 +90,11 @@ func (d *Draft) Add(n int) []byte {
 	return d.buf[at : at+n : at+n]
 }
 
-// Room returns an upper bound of the group's size in a journal file.
+// Room returns an upper bound of the group's size in a journal file. Besides padding, the group grows by a
+// 4-byte escape for each of its sectors that happens to start like a group header.
 func (d *Draft) Room() int64 {
 	n := int64(len(d.buf))
-	return n + n/sectorSize*4 + slack // every sector may have to be escaped
+	return n + n/sectorSize*4 + slack
 }
 
 // slack is the allowance for a group's padding and a few escapes.
@@ -109,11 +111,14 @@ func (j *Journal) append(d *Draft, flags uint32) error {
 	if j.err != nil {
 		return j.err
 	}
+	// Start a new file if the group does not fit, unless this one has nothing but its header sector.
 	if j.pos > sectorSize && j.pos+int64(len(d.buf))+slack > j.cfg.FileBytes {
 		if err := j.Rotate(); err != nil {
 			return err
 		}
 	}
+	// seal adds the header, escapes and padding in place. unseal removes them, so that the caller can
+	// retry.
 	d.buf = seal(d.buf, d.count, flags, j.seq, j.next, j.durable)
 	if _, err := j.file.WriteAt(d.buf, j.pos); err != nil {
 		if errors.Is(err, vfs.ErrNoSpace) {
@@ -151,8 +156,10 @@ func (j *Journal) rollBack(cause error) error {
 	return fmt.Errorf("append to %s: %w", name(j.dir, j.seq), cause)
 }
 
-// preallocate extends the file with zeros after a group, unless another group of that size would
-// grow the file anyway.
+// preallocate extends the file with zeros to the next multiple of GrowBytes, after a group of groupBytes
+// was appended. It does nothing if the disk was full, if a quarter of GrowBytes is still free, if the file
+// has its final size, or if another such group would outgrow the new space anyway. A full disk is not an
+// error.
 func (j *Journal) preallocate(groupBytes int64) error {
 	if j.full || j.size-j.pos >= j.cfg.GrowBytes/4 || j.size >= j.cfg.FileBytes || groupBytes > j.cfg.GrowBytes {
 		return nil
@@ -168,6 +175,7 @@ func (j *Journal) preallocate(groupBytes int64) error {
 	}
 	assert.Reached("journal: no space to preallocate")
 	j.full = true
+	// The failed write may have extended the file partly.
 	if j.size, err = j.file.Size(); err != nil {
 		return j.fail(err)
 	}
@@ -185,6 +193,8 @@ func (j *Journal) Sync() error {
 		return j.fail(err)
 	}
 	j.durable = through
+	// Record the size that is now durable, so that recovery can detect a file that has lost its end.
+	// Without preallocation the size changes with every group, so it is not recorded.
 	if j.size != j.syncedSize && j.cfg.GrowBytes > 0 {
 		if err := j.writeSyncedSize(j.size); err != nil {
 			return j.fail(err)
@@ -193,9 +203,9 @@ func (j *Journal) Sync() error {
 	return nil
 }
 
-// Rotate syncs the journal and starts the next file. It does nothing if the current file is empty
-// and there is no spare, which might have more room. On ErrNoSpace the journal continues in the
-// current file.
+// Rotate syncs the journal and starts the next file. An empty file is left only for a spare one, which may
+// have more preallocated space; otherwise Rotate then does nothing. On ErrNoSpace the journal continues in
+// the current file.
 func (j *Journal) Rotate() error {
 	j.mu.Lock()
 	spares := len(j.spares)
@@ -226,8 +236,9 @@ func (j *Journal) Rotate() error {
 	return nil
 }
 
-// nextFile durably creates the file seq, whose first group has the number first. After a crash, a
-// file with that name has a valid header or no groups.
+// nextFile durably creates the file seq, whose first group has the number first, from a spare if there is
+// one. It returns the file and its size. After a crash, a file with that name has a valid header or no
+// groups.
 func (j *Journal) nextFile(seq Seq, first uint64) (vfs.File, int64, error) {
 	j.mu.Lock()
 	var spare Seq
@@ -249,7 +260,8 @@ func (j *Journal) nextFile(seq Seq, first uint64) (vfs.File, int64, error) {
 	return file, size, err
 }
 
-// reuse turns a spare file into the file seq.
+// reuse turns a spare file into the file seq. The new header is synced before the rename. The old groups
+// stay in the file, but recovery ignores them, because they carry the old file number.
 func (j *Journal) reuse(spare, seq Seq, first uint64) (vfs.File, int64, error) {
 	file, err := j.fs.Open(name(j.dir, spare))
 	if err != nil {
@@ -351,6 +363,7 @@ func (j *Journal) Last() uint64 { return j.next - 1 }
 // Pos returns the position of the next group in the current file.
 func (j *Journal) Pos() int64 { return j.pos }
 
+// fail makes err the journal's permanent error, unless it already has one, and returns that error.
 func (j *Journal) fail(err error) error {
 	if j.err == nil {
 		j.err = fmt.Errorf("journal %s: %w", name(j.dir, j.seq), err)

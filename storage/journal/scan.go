@@ -13,27 +13,28 @@ import (
 
 // From tells a scan where to start, and what the caller knows about the journal.
 type From struct {
-	// Seq is the first file to read. Zero selects the newest group that replaced all earlier ones,
-	// or else the journal's first group.
+	// Seq is the first file to read. Zero selects the file with the newest group that replaced all earlier
+	// ones (see Journal.Replace), or else the file with the journal's first group.
 	Seq Seq
 	// Durable is the number of a group known to be synced, along with all earlier ones. If Exact is
 	// set, it is also known to be the last.
 	Durable uint64
 	Exact   bool
-	// Begun is set if the first file is known to have been created.
+	// Begun is set if the first file is known to have been created, so that its absence is corruption even
+	// if no group is known to be durable.
 	Begun bool
 }
 
 // End describes the end of a scanned journal.
 type End struct {
-	Seq     Seq
+	Seq     Seq    // the last file
 	Pos     int64  // position of the next group
 	Size    int64  // of the file
 	Next    uint64 // number of the next group
 	Torn    bool   // the remains of an incomplete group lie at or after Pos
 	Suspect int64  // the bytes in [Suspect, Pos) are not known to be synced
 
-	tail           []byte // those bytes
+	tail           []byte // the bytes in [Suspect, Pos)
 	syncedSize     int64  // according to the file's header sector
 	incompleteFile Seq    // a file whose creation was interrupted, or 0
 	old            []Seq  // the scanned files before the last one
@@ -48,8 +49,8 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	if err != nil {
 		return End{}, err
 	}
-	// The file that a checkpoint names was durable before the checkpoint was written. The exception is
-	// the first start, when no group is durable yet.
+	// The caller takes from.Seq from a checkpoint, and that file was durable before the checkpoint was
+	// written. The exception is the first start, when no group is durable yet.
 	durableFile := from.Seq
 	if from.Durable == 0 {
 		durableFile = 0
@@ -62,6 +63,7 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	n, _ := slices.BinarySearch(seqs, from.Seq)
 	end := End{unneeded: seqs[:n:n]}
 	seqs = seqs[n:]
+	// from.Seq is still 0 only if the directory has no files.
 	if from.Seq == 0 {
 		if from.Durable > 0 {
 			return End{}, damage(dir, 1, 0, fmt.Sprintf("journal is missing, though group %d was durable", from.Durable))
@@ -72,6 +74,8 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	if len(seqs) == 0 && len(end.unneeded) == 0 && from.Seq == 1 && from.Durable == 0 && !from.Begun {
 		return end, nil // the first file was never created
 	}
+	// The files must be numbered consecutively from from.Seq. The loop runs once even without files, to
+	// report the first as missing.
 	for i, want := 0, from.Seq; i < len(seqs) || i == 0; i, want = i+1, want+1 {
 		if i == len(seqs) || seqs[i] != want {
 			return End{}, damage(dir, want, 0, "journal file is missing")
@@ -127,6 +131,7 @@ func newestReset(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 			return seq, nil
 		}
 	}
+	// No file holds the start. That is harmless only if the sole file is file 1 and has no valid header.
 	if _, ok, _ := readHeader(fsys, dir, seqs[0]); !ok && len(seqs) == 1 && seqs[0] == 1 {
 		return seqs[0], nil // the creation of the first file was interrupted
 	}
@@ -178,8 +183,8 @@ type scanner struct {
 	durableFile Seq // a file that the caller knows to exist durably, or 0
 }
 
-// file scans the groups of one file. It reports false if a crash interrupted the file's creation,
-// in which case the journal ends in the previous file.
+// file scans the groups of one file. first and last give its place among the scanned files. It reports
+// false if a crash interrupted the file's creation, in which case the journal ends in the previous file.
 func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	buf, err := readFile(s.fs, name(s.dir, seq))
 	if err != nil {
@@ -188,8 +193,10 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	got, number, ok := decodeFileHeader(buf)
 	ok = ok && got == seq
 	switch {
-	// A bad header means an interrupted creation only if this is the last file, it has no valid group,
-	// and nothing that the caller knows to be durable can be in it.
+	// A bad header means an interrupted creation only if this is the last file, it has no valid group, and
+	// nothing that the caller knows to be durable can be in it. For the first scanned file that requires a
+	// new journal: file 1, not known to exist, without a durable group. For a later file, the earlier ones
+	// must have had every durable group.
 	case !ok && last && !provesSynced(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
 		s.end.incompleteFile = seq
 		return false, nil
@@ -216,8 +223,9 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	return true, s.groups(buf, seq, durable, last)
 }
 
-// groups emits the consecutive valid groups of a file and sets s.end. durable is the last group known
-// to be synced. An unreadable group is corruption if it was synced, and otherwise a torn write.
+// groups emits the consecutive valid groups in buf, the contents of the file seq, and sets s.end. durable
+// is the last group known to be synced. An unreadable group is corruption if it was synced, and otherwise a
+// torn write.
 func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 	pos, first := int64(sectorSize), s.end.Next
 	known := durable // the last group proven synced, also by the headers of later groups
@@ -240,6 +248,8 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 		s.end.Next++
 		pos += g.Size
 	}
+	// The group s.end.Next could not be read at pos. Three things can prove that it was lost: durable, the
+	// header of a later group, and the size recorded in the file's header.
 	if s.end.Next <= durable {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
@@ -254,6 +264,7 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 			return err
 		}
 	}
+	// Find the first group that is not known to be synced. Open writes everything from there again.
 	suspect := pos
 	for _, st := range starts {
 		if st.number > known {
@@ -261,6 +272,7 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 			break
 		}
 	}
+	// No group of this file is known to be synced, and no checkpoint names the file.
 	if known < first && s.durableFile != seq {
 		suspect = 0 // even the file's creation is not known to be durable
 	}
@@ -270,8 +282,9 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 	return nil
 }
 
-// provesSynced reports whether a group after the first sector of buf proves that the group number
-// was synced. For number 0, any valid group does.
+// provesSynced reports whether a valid group in buf records that the group with the given number was synced
+// before it was written. For number 0, any valid group does. The first sector of buf is skipped: it is the
+// file's header or the start of the unreadable group.
 func provesSynced(buf []byte, seq Seq, number uint64) bool {
 	for at := sectorSize; at+groupHeader <= len(buf); at += sectorSize {
 		if !startsGroup(buf[at:], seq) {
@@ -309,6 +322,7 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 			return nil, fmt.Errorf("remove %s: %w", name(dir, end.incompleteFile), err)
 		}
 	}
+	// The journal has no files.
 	if end.Seq == 0 {
 		j.seq, j.pos, j.size, j.next = max(from.Seq, 1), sectorSize, sectorSize, max(end.Next, 1)
 		j.durable = j.next - 1
@@ -331,7 +345,10 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 	if end.Torn {
 		assert.Reached("journal: torn tail truncated")
 	}
-	if end.Torn || j.size < j.syncedSize { // after the rewrite, which may include the synced size
+	// Remove the remains of a torn group. Truncating also lowers the size recorded in the header, which a
+	// file that has lost preallocated space needs. It must follow the rewrite, which may restore the old
+	// header.
+	if end.Torn || j.size < j.syncedSize {
 		if err := j.truncate(); err != nil {
 			return nil, fmt.Errorf("truncate %s: %w", name(dir, j.seq), err)
 		}
@@ -342,13 +359,15 @@ func Open(fsys vfs.FS, dir string, cfg Config, from From, f func(Group) error) (
 			return nil, fmt.Errorf("sync %s: %w", name(dir, j.seq), err)
 		}
 	}
+	// The file's directory entry may not be durable either.
 	if end.Suspect == 0 {
 		if err := fsys.SyncDir(dir); err != nil {
 			return nil, fmt.Errorf("sync %s: %w", dir, err)
 		}
 	}
 	j.updateRoom()
-	return j, j.collectSpares(end.unneeded) // only now is their replacement durable
+	// Older files may be released only now that the groups that supersede them are durable.
+	return j, j.collectSpares(end.unneeded)
 }
 
 // collectSpares keeps some obsolete files for reuse, and removes the others. It never keeps an

@@ -18,7 +18,8 @@ const (
 	syncedSizeLen = 8 + 4
 )
 
-// decodeSyncedSize returns the synced size in a file's bytes, or 0.
+// decodeSyncedSize returns the synced size in a file's bytes, which must include its header sector. It
+// returns 0 if the field is unset or corrupt.
 func decodeSyncedSize(file []byte) int64 {
 	field := file[syncedSizeAt:][:syncedSizeLen]
 	if crc32.Checksum(field[:8], castagnoli) != binary.BigEndian.Uint32(field[8:]) {
@@ -44,7 +45,9 @@ func (j *Journal) writeSyncedSize(size int64) error {
 // truncate shortens the file to the write position. It first lowers the synced size durably, so that a
 // crash cannot leave a file shorter than its synced size.
 func (j *Journal) truncate() error {
-	if max(j.size, j.syncedSize) > j.pos { // j.size too, since a lower syncedSize may not be durable yet
+	// The field on the disk may be higher than j.syncedSize, whose write may not be durable yet. So it is
+	// also rewritten if the file is merely longer than j.pos.
+	if max(j.size, j.syncedSize) > j.pos {
 		if err := j.writeSyncedSize(j.pos); err != nil {
 			return err
 		}
@@ -59,8 +62,9 @@ func (j *Journal) truncate() error {
 	return nil
 }
 
-// checkSize reports a file that is shorter than its synced size, unless it has lost
-// only preallocated space. Its intact groups end at pos.
+// checkSize reports corruption if a file is shorter than its synced size, unless it has lost only
+// preallocated space. Its intact groups end at pos. If a whole sector follows there and does not start a
+// group, the journal ended at pos, so nothing after it was in use.
 func checkSize(file []byte, dir string, seq Seq, pos int64) error {
 	size, synced := int64(len(file)), decodeSyncedSize(file)
 	if size >= synced || pos+sectorSize <= size && !startsGroup(file[pos:], seq) {

@@ -6,15 +6,17 @@ import "encoding/binary"
 type Marker struct {
 	Commit           bool
 	CoordinatorEpoch int32
-	// Decision orders the markers that a coordinator sends for one producer within
-	// its epoch, so that a delayed duplicate can be told from a new marker. It is 0 in
-	// an administrator's abort. It is stored as a record header, which clients ignore.
+	// Decision is the offset after the transaction's prepare record in __transaction_state. It orders the
+	// markers that a coordinator sends for one producer within its epoch, so that a delayed duplicate can
+	// be told from a new marker. It is 0 in an administrator's abort. It is stored as a record header,
+	// which clients ignore.
 	Decision Offset
 }
 
+// A marker's control record has Kafka's layout, in which both versions are 0.
 const (
-	markerKeySize   = 4 // version and type
-	markerValueSize = 6 // version and coordinator epoch
+	markerKeySize   = 4 // int16 version; int16 type, which is 0 for an abort and 1 for a commit
+	markerValueSize = 6 // int16 version; int32 coordinator epoch
 	decisionHeader  = "d"
 )
 
@@ -35,6 +37,7 @@ func (b Batch) Marker() (m Marker, ok bool) {
 		return Marker{}, false
 	}
 	err := Walk(b.Payload(), 1, func(r Record) error {
+		// Read as one integer, a key above 1 has another version or another type of control record.
 		if len(r.Key) != markerKeySize || len(r.Value) != markerValueSize || binary.BigEndian.Uint32(r.Key) > 1 {
 			return ErrInvalid
 		}

@@ -97,6 +97,7 @@ func Measure(payload []byte, count int32, base Timestamp) (Facts, Sizes, error) 
 		if r.Key == nil && facts.NullKey < 0 {
 			facts.NullKey = i
 		}
+		// largest includes the record's length field, and MaxRecordBytes does not.
 		if total := len(payload) - len(rest); total > largest {
 			size, _ := Varint(payload)
 			largest, sizes.MaxRecordBytes = total, int(size)
@@ -155,6 +156,7 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 		return nil, "value exceeds the record length"
 	}
 	p = p[n:]
+	// The common case: all that is left is a header count of 0.
 	if len(p) == 1 && p[0] == 0 {
 		r.HeaderCount, r.RawHeaders = 0, nil
 		return rest, ""
@@ -166,6 +168,7 @@ func next(p []byte, r *Record) (rest []byte, flaw string) {
 	return rest, headerFlaw(r.RawHeaders, r.HeaderCount)
 }
 
+// headerFlaw describes why p is not exactly count well-formed headers, or returns "".
 func headerFlaw(p []byte, count int32) string {
 	for range count {
 		key, n := field(p)

@@ -62,6 +62,7 @@ func (w *Rewriter) Add(r *Record) {
 	w.plain = append(AppendVarint(p, r.HeaderCount), r.RawHeaders...)
 }
 
+// fieldSize is the encoded size of a key or value. The length -1 of a null one takes one byte, as 0 does.
 func fieldSize(f []byte) int { return VarintSize(int64(len(f))) + len(f) }
 
 // Finish returns the copy, which is valid until the next Reset.
@@ -72,6 +73,7 @@ func (w *Rewriter) Finish(compress Compressor) (Batch, error) {
 	}
 	switch {
 	case w.count == 0:
+		// A batch without records has no payload to compress.
 		attributes &^= codecMask
 	case w.original.Codec() != 0:
 		var err error
@@ -80,6 +82,8 @@ func (w *Rewriter) Finish(compress Compressor) (Batch, error) {
 		}
 		b = w.packed
 	}
+	// With LogAppendTime the max timestamp is the time of every record, and does not follow from their
+	// deltas.
 	if w.count > 0 && w.original.LogAppendTime() {
 		w.max = w.original.MaxTimestamp()
 	}

@@ -10,6 +10,8 @@ func Varint(p []byte) (v int32, n int) { return signed32(uvarint(p)) }
 // Varlong reads an int64 from the front of p.
 func Varlong(p []byte) (v int64, n int) { return signed64(uvarint(p)) }
 
+// signed32 undoes the zig-zag encoding of u, a varint of n bytes, and passes n through. It returns 0 for n
+// if the value or its encoding is too long for 32 bits.
 func signed32(u uint64, n int) (int32, int) {
 	if u >= 1<<32 || n > maxVarintBytes {
 		return 0, 0
@@ -27,8 +29,8 @@ func uvarint(p []byte) (u uint64, n int) {
 	return u, n
 }
 
-// oneByte is the fast path of uvarint, small enough to be inlined. The record decoder calls it
-// directly, which makes a record a third cheaper.
+// oneByte is the fast path of uvarint, small enough to be inlined. It returns 0 for n unless p starts with
+// a varint of one byte. The record decoder calls it directly, which makes a record a third cheaper.
 func oneByte(p []byte) (u uint64, n int) {
 	if len(p) > 0 && p[0] < 0x80 {
 		return uint64(p[0]), 1
@@ -43,12 +45,14 @@ const (
 
 //go:noinline
 func longUvarint(p []byte) (u uint64, n int) {
+	// This is called only after oneByte has failed, so the first byte has its continuation bit.
 	if len(p) > 1 && p[1] < 0x80 {
 		return uint64(p[0]&0x7f) | uint64(p[1])<<7, 2
 	}
 	for i, c := range p[:min(len(p), maxVarlongBytes)] {
 		u |= uint64(c&0x7f) << (7 * i)
 		if c < 0x80 {
+			// Nine bytes hold 63 bits, so the tenth may add only one.
 			if i == maxVarlongBytes-1 && c > 1 {
 				return 0, 0
 			}

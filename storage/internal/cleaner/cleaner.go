@@ -22,7 +22,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Options describe one pass.
+// Options describe one pass. A delete horizon is the time from which a batch's tombstones may be removed.
+// The first pass that keeps a tombstone stores it in the batch's base timestamp.
 type Options struct {
 	// [Dirty, Limit) is the part of the log that has not been compacted.
 	Dirty, Limit record.Offset
@@ -82,26 +83,32 @@ func (c *Cleaner) End() record.Offset { return c.end }
 // Purged is the offset after the last tombstone removed on expiry, or 0.
 func (c *Cleaner) Purged() record.Offset { return c.purged }
 
-// Index adds the keys of a dirty batch. Batches must come in log order.
+// Index adds the keys of a batch to the offset map. Batches must come in log order. It ignores those that
+// can supersede nothing (aborted, control and empty ones), and those outside [Dirty, End). A full map is
+// not an error: it lowers End.
 func (c *Cleaner) Index(b record.Batch, aborted bool) error {
 	if aborted || b.Control() || b.Count() == 0 || b.NextOffset() <= c.opts.Dirty || b.BaseOffset() >= c.end {
 		return nil
 	}
 	base := b.BaseOffset()
-	if !c.indexed { // skip leading gaps, which may be longer than the map covers
+	// Start the map's range at the first record. The offsets before it may be more than the map can cover.
+	if !c.indexed {
 		c.indexed, c.latest.base = true, max(base, c.opts.Dirty)
 	}
 	err := codec.WithPayload(b, c.opts.MaxBatchBytes, func(payload []byte) error {
 		return record.Walk(payload, b.Count(), func(r record.Record) error {
 			switch offset := base + record.Offset(r.OffsetDelta); {
-			case offset < c.latest.base:
-			case offset >= c.end || !c.latest.covers(offset):
+			case offset < c.latest.base: // before the dirty part
+			case offset >= c.end || !c.latest.covers(offset): // the pass ends here; errFull only stops the walk
 				c.end = min(c.end, offset)
 				return errFull
-			case r.Key == nil: // written before the topic was compacted
+			case r.Key == nil:
+				// A record without a key was written before the topic was compacted, and is removed.
 				c.latest.setObsolete(offset)
 			default:
 				c.tombstones = c.tombstones || r.Value == nil
+				// Queue the key for insertion. A slot holds the relative offset plus one, since 0 means
+				// empty.
 				if c.pending = append(c.pending, c.latest.hash(r.Key, uint32(offset-c.latest.base)+1)); len(c.pending) == lookupBatch {
 					c.putPending()
 				}
@@ -129,8 +136,8 @@ func (c *Cleaner) putPending() {
 	c.pending = c.pending[:0]
 }
 
-// Filter returns what remains of a batch: b itself, a smaller copy that is valid
-// until the next call, or nil.
+// Filter returns what remains of a batch: b itself, a changed copy that is valid until the next call, or
+// nil if nothing remains. aborted says that b belongs to an aborted transaction.
 func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err error) {
 	switch {
 	case b.BaseOffset() >= c.end:
@@ -146,8 +153,9 @@ func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err e
 	case aborted || b.Count() == 0:
 		return c.emptied(b)
 	case c.indexed && b.BaseOffset() >= c.latest.base && b.NextOffset() <= c.end:
-		// The map has a bitmap of the superseded offsets in the dirty part. If it shows that all or
-		// none of the batch's records are superseded, the batch need not be decompressed.
+		// The map has a bitmap of the superseded offsets in the dirty part. The batch need not be
+		// decompressed if all of its records are superseded, or if none is and no tombstone may need a
+		// delete horizon.
 		switch n := c.latest.countObsolete(b.BaseOffset(), b.NextOffset()); {
 		case n == b.Count():
 			return c.emptied(b)
@@ -167,7 +175,8 @@ func (c *Cleaner) Filter(b record.Batch, aborted bool) (kept record.Batch, err e
 	return kept, nil
 }
 
-// filterMarker treats a marker as a tombstone, unless it is part of producer state.
+// filterMarker treats a transaction marker as a tombstone, which gets a delete horizon and then expires. A
+// marker that producer state depends on (KeepHeaders) is kept without a horizon.
 func (c *Cleaner) filterMarker(b record.Batch) (record.Batch, error) {
 	v := keepTombstone
 	if _, needed := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); needed {
@@ -180,12 +189,14 @@ func (c *Cleaner) filterMarker(b record.Batch) (record.Batch, error) {
 	return c.rewrite(b, b.Payload())
 }
 
-// expired reports whether the tombstones of b may be removed.
+// expired reports whether the tombstones of b may be removed: its delete horizon has passed, and it is
+// below PurgeLimit.
 func (c *Cleaner) expired(b record.Batch) bool {
 	return b.DeleteHorizon() && b.BaseTimestamp() <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
 }
 
-// emptied returns what remains of a batch that has lost all its records.
+// emptied returns what remains of a batch that has lost all its records: a header without records if
+// producer state depends on it, and otherwise nil.
 func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
 	if _, ok := slices.BinarySearch(c.opts.KeepHeaders, b.BaseOffset()); !ok || b.ProducerID() == record.NoProducer {
 		return nil, nil
@@ -194,7 +205,7 @@ func (c *Cleaner) emptied(b record.Batch) (record.Batch, error) {
 	return c.rewriter.Finish(codec.Compress)
 }
 
-// classify sets the verdict on each record of b.
+// classify fills c.verdicts with the verdict on each record of b. payload is b's decompressed records.
 func (c *Cleaner) classify(b record.Batch, payload []byte) error {
 	base := b.BaseOffset()
 	expired := c.expired(b)
@@ -206,10 +217,10 @@ func (c *Cleaner) classify(b record.Batch, payload []byte) error {
 			v = keepTombstone
 		}
 		switch offset := base + record.Offset(r.OffsetDelta); {
-		case offset >= c.end:
+		case offset >= c.end: // beyond the pass
 		case v == keepTombstone && expired:
 			v, c.purged = remove, offset+1
-		case !c.indexed:
+		case !c.indexed: // the dirty part has no records, so none is superseded
 		case offset < c.latest.base:
 			// The record precedes the dirty part, so the bitmap does not cover it. Look up its key.
 			c.pending = append(c.pending, c.latest.hash(r.Key, uint32(len(c.verdicts))))
@@ -239,6 +250,9 @@ func (c *Cleaner) lookUpPending() {
 // one. It returns b itself if nothing changes.
 func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) {
 	horizon := record.NoTimestamp
+	// The greatest verdict is remove only if no record stays, and keepTombstone if any tombstone does. A
+	// batch that extends beyond the pass gets no new horizon, because its last tombstones have not been
+	// applied.
 	switch strongest := slices.Max(c.verdicts); {
 	case strongest == remove:
 		return c.emptied(b)
@@ -247,6 +261,7 @@ func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) 
 	case strongest == keepTombstone && b.NextOffset() <= c.end:
 		horizon = c.opts.Horizon
 	}
+	// Nothing changes if every record stays and the batch neither gains nor loses a horizon.
 	if !slices.Contains(c.verdicts, remove) && b.DeleteHorizon() == (horizon != record.NoTimestamp) {
 		return b, nil
 	}

@@ -18,9 +18,9 @@ type offsetMap struct {
 	slots    []slot        // open addressing with linear probing
 	obsolete []uint64      // bitmap of superseded records, indexed by offset - base
 	base     record.Offset // first offset of the range
-	keys     int
-	maxKeys  int
-	touched  uint32 // keeps prefetch from being optimised away
+	keys     int           // slots in use
+	maxKeys  int           // six sevenths of the slots; at least one stays empty, so that find ends
+	touched  uint32        // keeps prefetch from being optimised away
 }
 
 // A slot is a hash table entry: a key's 96-bit hash, in high and low, and its latest offset.
@@ -40,6 +40,8 @@ const (
 // to the slots and a sixteenth to the bits; the rest is left for I/O buffers.
 func (m *offsetMap) reset(base, limit record.Offset, maxBytes int64) {
 	offsets := int64(limit - base)
+	// A short range needs less: two slots and one bit per offset. The bitmap's last bound limits the range
+	// to about 2^30 offsets, so that a relative offset fits in slot.at.
 	slots := int(max(minSlots, min(2*offsets, maxBytes/8*7/slotBytes, maxSlots)))
 	words := int(min(offsets/64, maxBytes/16/8, maxSlots/4) + 1)
 	*m = offsetMap{
@@ -49,6 +51,7 @@ func (m *offsetMap) reset(base, limit record.Offset, maxBytes int64) {
 	}
 }
 
+// zeroed returns n zero values, in s's array if that is large enough.
 func zeroed[T any](s []T, n int) []T {
 	if cap(s) < n {
 		return make([]T, n)
@@ -69,6 +72,7 @@ func (m *offsetMap) hash(key []byte, at uint32) slot {
 
 // home returns the index at which probing for key starts.
 func (m *offsetMap) home(key slot) int {
+	// The high word of the product scales the hash to [0, len(m.slots)) without a division.
 	i, _ := bits.Mul64(key.high, uint64(len(m.slots)))
 	return int(i)
 }
@@ -78,6 +82,7 @@ func (m *offsetMap) prefetch(keys []slot) {
 	var sum uint32
 	for _, key := range keys {
 		i := m.home(key)
+		// Four slots further is the next cache line, which probing may reach too.
 		sum += m.slots[i].at + m.slots[min(i+4, len(m.slots)-1)].at
 	}
 	m.touched = sum
@@ -95,7 +100,8 @@ func (m *offsetMap) find(key slot) *slot {
 	}
 }
 
-// put records the latest offset of a key. It returns false if the map is full.
+// put records the latest offset of a key, and marks the key's previous offset as obsolete. It returns false
+// if the key is new and the map is full.
 func (m *offsetMap) put(key slot) bool {
 	s := m.find(key)
 	switch {
