@@ -9,15 +9,17 @@ type Search struct {
 	Burst int64
 	// MaxFaultMillis caps the drawn duration of a fault.
 	MaxFaultMillis int64
-	// AimPercent is the share of transitions, such as elections, that attract a fault.
+	// AimPercent is the share of elections, ISR changes and reassignments that are followed at once by a
+	// fault on the leader or controller.
 	AimPercent int64
 	// FetchWaitMillis replaces 500 ms as the longest time for which a client's fetch may
 	// wait, and so block a shared connection.
 	FetchWaitMillis int64
-	// SkipPercent is the probability with which each long scenario after healing is left out.
+	// SkipPercent is the probability with which each long scenario is left out of the final phase of a run,
+	// in which the faults have ended.
 	SkipPercent int64
-	// Condition selects the lasting condition under which latency is checked before the
-	// load. README.md lists the values.
+	// Condition selects a lasting condition, such as slow disks or a paused leader, under which request
+	// latency is checked before the load begins. sim/CHECKS.md lists the values.
 	Condition int64
 	// ReconfigureMillis is the longest pause between two changes of dynamic settings.
 	ReconfigureMillis int64
@@ -30,14 +32,16 @@ type Timing struct {
 	MinSessionMillis int64 // pawl.session.min.timeout.ms
 	ConfirmMillis    int64 // pawl.read.confirm.timeout.ms
 	ElectionMillis   int64 // controller.quorum.election.timeout.ms
-	// RecoveryWaitMillis is pawl.recovery.wait.ms. A run that alters files never shortens it.
+	// RecoveryWaitMillis is pawl.recovery.wait.ms; -1 is no limit. A run whose faults alter a node's files
+	// ignores any other value.
 	RecoveryWaitMillis int64
 }
 
 const (
 	// conditions is the highest value of Search.Condition.
 	conditions = 8
-	// manyFaults is the number of enabled faults from which a cluster needs pacing.
+	// manyFaults is the number of enabled kinds of fault from which they must be spaced out, so that
+	// clients get work done between them.
 	manyFaults = 6
 )
 
@@ -64,14 +68,17 @@ func (c *Config) searchFields() []field {
 // drawn. It skips single nodes, which recover in milliseconds, and runs with fewer than manyFaults kinds
 // of fault.
 func (c *Config) drawSearch(seed uint64) {
+	// Count the enabled faults, which are those with an interval above 0. The faults that are registered by
+	// name are left out, so that registering one changes no other setting of a seed.
 	enabled := int64(0)
-	for _, every := range c.Faults { // not the named faults, so that adding one changes no other setting
+	for _, every := range c.Faults {
 		enabled += min(every, 1)
 	}
 	if c.Nodes == 1 || enabled < manyFaults {
 		return
 	}
 	rng := kernel.Stream(seed, "swarm search")
+	// one picks one of the choices. Repeating a value makes it more likely.
 	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 	c.Search = Search{
 		Burst: one(0, 1, 2, 2, 3, 5), MaxFaultMillis: one(0, 700, 2000, 2000, 3500), AimPercent: one(0, 20, 60),
@@ -92,7 +99,9 @@ func (c *Config) drawSearch(seed uint64) {
 		c.Timing = Timing{LeaseMillis: c.Timing.LeaseMillis}
 		c.SessionMillis, c.LagMillis = Plain().SessionMillis, max(c.LagMillis, 5000)
 	}
-	// Before the upgrade, a read without a lease waits for the next heartbeat.
+	// A run with Upgrade starts at the base feature level, where a read without a valid lease waits for the
+	// next heartbeat. With a short or no lease, the clients' request timeout (PatienceMillis) must allow
+	// for that.
 	if c.Cleanup.Upgrade != 0 && c.Timing.LeaseMillis != 0 {
 		c.PatienceMillis = max(c.PatienceMillis, 2*max(c.Timing.HeartbeatMillis, 100))
 	}

@@ -48,10 +48,10 @@ type Config struct {
 	Admins int64
 	// Committers is the number of clients that commit and fetch group offsets.
 	Committers int64
-	// Fleeting is 1 if committers also commit offsets for the admins' topics. ForgetPerMille
-	// is the number of a committer's operations per thousand that delete offsets.
-	// ExpiryMillis is offsets.retention.check.interval.ms. OperateOffsets is the number of
-	// an operator's moves in ten that concern __consumer_offsets.
+	// Fleeting is 1 if committers also commit offsets for the admins' topics, which may be deleted at any
+	// time. ForgetPerMille is the number of a committer's operations per thousand that delete offsets.
+	// ExpiryMillis is offsets.retention.check.interval.ms. OperateOffsets is the number of an operator's
+	// operations in ten that concern __consumer_offsets.
 	Fleeting, ForgetPerMille, ExpiryMillis, OperateOffsets int64
 	// Members is the size of the consumer group. MemberKind selects its protocol: classic
 	// (0), KIP-848 (1) or a mix (2). MemberSessionMillis and MemberRebalanceMillis are the
@@ -315,13 +315,16 @@ func Base() Config {
 	}
 }
 
-// Draw derives a configuration from a seed. It enables a random subset of faults. If nodes
-// is 0, the cluster size is drawn too. If duration is 0, it is two seconds for a single
-// node and ten for a cluster.
+// Draw derives a configuration from a seed. It enables a random subset of faults. If nodes is 0, the
+// cluster size is drawn too. If duration is 0, it is two seconds for a single node and ten for a cluster.
+//
+// Each kernel.Stream is an independent random generator, named for its purpose. A setting with a stream of
+// its own can be added without changing what a seed draws for the others.
 func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
 	c := Base()
 	c.DurationMillis = duration.Milliseconds()
 	rng := kernel.Stream(seed, "swarm")
+	// one picks one of the choices. Repeating a value makes it more likely.
 	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 	c.Producers, c.Idempotent, c.Readers = one(0, 1, 2, 3), one(1, 2, 3), one(1, 2, 3)
 	c.Sessions = one(1, 2, c.Producers+c.Idempotent+c.Readers)
@@ -371,6 +374,7 @@ func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config
 	if c.Nodes > 1 {
 		c.drawReplication(seed)
 	}
+	// The order matters from here on: some of these read or adjust settings that were drawn before.
 	c.drawFlush(seed)
 	c.drawCleanup(seed)
 	c.Scaling = drawScaling(seed)
@@ -390,6 +394,7 @@ func (c *Config) drawCluster(seed uint64, nodes int64) {
 		c.Nodes = drawn
 	}
 	voters := []int64{3, 3, 3, 5, 1}[rng.IntN(5)]
+	// Keep the number of voters odd.
 	for voters > c.Nodes {
 		voters -= 2
 	}
@@ -413,8 +418,9 @@ func (c *Config) drawMembers(seed uint64) {
 	}
 }
 
-// drawReplication draws the replication settings. A run that destroys data gets at least
-// two replicas and a minimum ISR of two, so that acknowledged records survive.
+// drawReplication draws the replication settings. The faults must already be drawn: if one of them destroys
+// a node's data, the run gets at least two replicas and a minimum ISR of two, so that acknowledged records
+// survive.
 func (c *Config) drawReplication(seed uint64) {
 	rng := kernel.Stream(seed, "swarm replication")
 	c.Replication = min(c.Nodes, []int64{3, 3, 3, 2, 1}[rng.IntN(5)])
@@ -430,16 +436,19 @@ func (c *Config) drawReplication(seed uint64) {
 		c.Replication = max(c.Replication, 2)
 		c.MinISR = max(c.MinISR, 2)
 		if !c.AltersFiles() {
+			// One in four of these runs lets corruption hit every node.
 			c.Ruin = max(0, kernel.Stream(seed, "swarm ruin").Int64N(4)-2)
 		}
 	} else if rng := kernel.Stream(seed, "swarm hasty"); rng.IntN(2) == 0 {
-		c.Hasty = 2 // only without data loss: the quorum may become too small to lose a disk
+		// Concurrent voter changes may leave the quorum too small to survive a lost disk, so only runs that
+		// destroy no data have them.
+		c.Hasty = 2
 	}
 }
 
-// drawFlush draws whether there is a topic with pawl.flush=os. If so, it reduces the other
-// load, whose syncs would make that topic durable too. Clusters with destructive faults
-// are excluded, since those could remove every copy of its records.
+// drawFlush gives one run in eight a topic with pawl.flush=os (Lax 3). It then reduces the other load,
+// whose syncs would make that topic durable too. Clusters with destructive faults are excluded, since those
+// could remove every copy of its records.
 func (c *Config) drawFlush(seed uint64) {
 	if c.Nodes > 1 && c.Destroys() || kernel.Stream(seed, "swarm flush").IntN(8) != 0 {
 		return
@@ -457,6 +466,8 @@ func (c *Config) Bears(f Fault, node int64) bool {
 	case c.Nodes == 1:
 		return !f.spec().NeedsPeers
 	case f.Destroys():
+		// Acknowledged records need a second copy, and so does the metadata log: the node must not be the
+		// only voter, and no concurrent voter changes (Hasty) may shrink the quorum.
 		return min(c.Replication, c.MinISR) > 1 && c.Hasty == 0 && (c.Voters > 1 || node != 1)
 	}
 	return true

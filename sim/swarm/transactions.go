@@ -38,6 +38,7 @@ func (t *Transactions) fields() []field {
 
 func (c *Config) drawTransactions(seed uint64) {
 	rng := kernel.Stream(seed, "swarm transactions")
+	// one picks one of the choices. Repeating a value makes it more likely.
 	one := func(choices ...int64) int64 { return choices[rng.IntN(len(choices))] }
 	c.Transactions = Transactions{
 		Writers: one(0, 0, 0, 0, 0, 0, 0, 0, 1, 3, 3), Processors: one(0, 2, 3), Protocol: one(0, 1, 2), LatePercent: one(0, 5, 25),

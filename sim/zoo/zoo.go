@@ -77,6 +77,8 @@ func Parse(name, text string) (Mutant, error) {
 			continue
 		}
 		key, value, ok := strings.Cut(line, ": ")
+		// into is where a key with a single value is stored. It is nil for the repeatable keys checker and
+		// blind, and for an unknown key.
 		into := map[string]*string{
 			"id": &m.ID, "title": &m.Title, "source": &m.Source, "mechanism": &m.Mechanism,
 			"faults": &m.Faults, "set": &m.Set, "nodes": &m.Nodes, "duration": &m.Duration, "file": &file,
@@ -85,6 +87,7 @@ func Parse(name, text string) (Mutant, error) {
 		case !ok || into == nil && key != "checker" && key != "blind":
 			return m, fmt.Errorf("%w: %s:%d: %q", ErrMutant, name, i+1, line)
 		case key == "checker":
+			// A mutant file may still use a checker's name from an earlier release.
 			m.Checkers = append(m.Checkers, cmp.Or(renamedCheckers[value], value))
 		case key == "blind":
 			m.Blind = append(m.Blind, cmp.Or(renamedCheckers[value], value))
@@ -144,7 +147,8 @@ func Inside(check string) bool { return check == "assertion" || check == "no pan
 // disableAssertions is the edit that turns assertions off.
 var disableAssertions = Edit{File: "storage/assert/assert.go", Old: "	if !ok {\n", New: "	if false && !ok {\n"}
 
-// WithoutAssertions returns the mutant with assertions disabled as well.
+// WithoutAssertions returns the mutant with assertions disabled as well, so that only the external checkers
+// can detect it. Its id gets the suffix "-deaf".
 func (m Mutant) WithoutAssertions() Mutant {
 	m.Edits = append(slices.Clone(m.Edits), disableAssertions)
 	m.ID += "-deaf"
@@ -203,8 +207,9 @@ func (m Mutant) Expected(check string) bool { return slices.Contains(m.Checkers,
 // baselineFile holds the baselines that Pace returns.
 const baselineFile = "pace.txt"
 
-// Pace returns the baselines that are saved in dir, by mutant id. A baseline is the mean
-// number of seeds needed to kill the mutant, over three kills.
+// Pace returns the baselines that are saved in dir, by mutant id, or none if there is no such file. A
+// baseline is the mean number of seeds needed to kill the mutant, over three kills. A seed kills a mutant
+// if a checker fails in its run.
 func Pace(dir string) (map[string]int, error) {
 	text, err := os.ReadFile(filepath.Join(dir, baselineFile))
 	out := map[string]int{}
