@@ -210,7 +210,7 @@ func (p *TopicChurn) create() {
 		if r.Topics[0].ErrorCode != 0 {
 			p.topic = [16]byte{}
 		}
-		p.batches, p.end, p.want = nil, 0, p.rng.IntN(5)
+		p.batches, p.read, p.end, p.want = nil, nil, 0, p.rng.IntN(5)
 		p.next(checkingEmpty)
 	})
 }
