@@ -155,7 +155,7 @@ func TestSoleVoterStopsWithoutItsMetadataLog(t *testing.T) {
 		"corrupt metadata log":        func() { editQuorumJournal(t, n, corruptFirstGroup) },
 		"directory quorum is missing": func() { must(t, os.RemoveAll(filepath.Join(n.Dir, "quorum"))) },
 		"journal file is truncated":   func() { editQuorumJournal(t, n, func(data []byte) []byte { return data[:1024] }) },
-		"but the directory has 1 partition logs": func() {
+		"but the node has 1 partition logs": func() {
 			must(t, os.RemoveAll(filepath.Join(n.Dir, "quorum")))
 			must(t, os.Mkdir(filepath.Join(n.Dir, "quorum"), 0o700))
 		},
