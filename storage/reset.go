@@ -39,8 +39,9 @@ func (s *Store) Reset(id LogID, start record.Offset) (View, error) {
 	return View{l.view}, nil
 }
 
-// reset replays a kindReset record. The log may be unknown (l is nil), corrupt, or have a hole: batches
-// that the journal refers to but its segment lacks.
+// reset replays a kindReset journal record during recovery. l is nil if the log is unknown so far. The log
+// may also be corrupt, or have a hole, which means that its segment lacks batches that the journal refers
+// to. The reset makes both irrelevant.
 func (r *replay) reset(l *replayed, rec logRecord) {
 	v := newLogState(r.s.newSegment(rec.log, rec.offset, rec.next))
 	if l == nil {
@@ -57,9 +58,10 @@ func (r *replay) reset(l *replayed, rec logRecord) {
 	l.indexes = map[*segment]indexState{}
 }
 
-// skip ignores a record of a log that is corrupt or has a hole. It only advances the log's generation to
-// the highest that the record names, because files with those names may exist. Generations from
-// compactedGeneration on are numbered separately, and do not count.
+// skip handles a journal record that replay cannot apply, because the log is corrupt or has a hole. It only
+// raises the log's generation to the highest one in the record: files of that generation may exist, and a
+// later reset must not reuse their names. The generation of a compacted segment comes from another counter,
+// and is ignored.
 func (l *replayed) skip(rec logRecord) {
 	g := rec.next
 	if rec.generation < compactedGeneration {

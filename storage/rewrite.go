@@ -1,9 +1,12 @@
 package storage
 
-// This file replaces a corrupt segment that cannot be repaired in place. A run is the consecutive batches
-// that one index entry covers and checksums. A span is one run, or several if index entries are lost. A
-// copy (type Copy) is batches that the caller has fetched from another replica. A gap batch has no
-// records, and stands for removed offsets so that the log stays contiguous.
+// This file repairs a sealed segment whose damage cannot be overwritten in place, by writing a replacement
+// (the output) and swapping it into the log.
+//
+// It goes through the damaged segment one span at a time. A span is one run, or several consecutive runs if
+// their index entries are lost. An intact span is taken from the damaged segment itself. For any other
+// span, Rewrite asks its caller for a Copy, which holds those batches as another replica has them. That
+// replica may be wrong too, so a batch of a copy is used only if local evidence proves it correct.
 
 import (
 	"errors"
@@ -16,8 +19,7 @@ import (
 // rewriteStepBytes is about how much one step of a rewrite writes and syncs.
 const rewriteStepBytes = 4 << 20
 
-// A rewrite builds the replacement of a damaged segment from its intact runs and from
-// copies of the others. As with compaction, no log refers to the output before the swap.
+// A rewrite is the state of one replacement in progress. No log refers to its output before SwapRewrite.
 type rewrite struct {
 	log    *logState  // the log when the rewrite began
 	reader *runReader // reads the damaged segment
@@ -30,14 +32,16 @@ type rewrite struct {
 
 var errNoRewrite = errors.New("no rewrite is in progress")
 
-// Rewrite does a bounded step of replacing a corrupt sealed segment. The first call passes a view of the
-// log, and an offset from in that segment. Later calls pass the zero View. The result says what the
-// caller does next. If Swap is set, it calls SwapRewrite. If From < To, it fetches those offsets from
-// another replica and passes them as c in the next call. Otherwise it just calls again. If CopiedBytes is
-// 0 after a call with a copy, none of that copy could be proved correct.
+// Rewrite does a bounded step of replacing a corrupt sealed segment. In the first call, v is a view of the
+// log and from is an offset in that segment. In later calls, v is the zero View. The result says what the
+// caller does next:
+//   - If Swap is set, it calls SwapRewrite.
+//   - If From < To, it fetches those offsets from another replica, and passes them as c in the next call.
+//     If that call's CopiedBytes is 0, none of the copy could be proved correct.
+//   - Otherwise it just calls Rewrite again.
 //
-// It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An error
-// ends the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
+// It may run concurrently with any method except SwapRewrite, StopRewrite, Compact and Close. An error ends
+// the rewrite. The store stays usable after ErrGone, ErrNoSpace and ErrUnread.
 func (s *Store) Rewrite(v View, from record.Offset, c Copy) (RepairProgress, error) {
 	if err := s.usable(); err != nil {
 		return RepairProgress{}, err
@@ -130,15 +134,18 @@ func (w *rewrite) skipDeleted(to record.Offset) error {
 	return w.add(record.Gap(w.end(), to, w.log.epochAt(to-1)))
 }
 
-// splice appends the leading batches of a copy that can be proved correct. The proof is a run's
-// index entry. If the entry is lost, or compaction may have changed the bytes, it is the leader
-// epoch: an offset and an epoch identify a batch (KIP-101).
+// splice appends the batches of a copy, up to the first one that cannot be proved correct. There are two
+// proofs:
+//   - The copy of a whole run matches the checksum in the run's local index entry.
+//   - A single batch has the leader epoch that this log has at its offsets, and an offset and an epoch
+//     identify a batch (KIP-101). This proof serves if the index entry is lost, or if compaction on either
+//     replica may have changed the bytes.
 func (w *rewrite) splice(c Copy) (err error) {
 	for rest := c.Batches; len(rest) > 0 && !w.done && err == nil; {
 		span, from := w.span, w.end()
-		// The output is at the start of a retained run whose index entry is intact. Take the whole run if
-		// the copy matches the entry. A mismatch means that the copy is wrong, unless compaction on
-		// either replica may have changed these offsets (mayDiffer).
+		// Try the first proof. It needs an intact index entry, and the output must end exactly where the
+		// run begins, at or above the log start. A mismatch means that the copy is wrong, unless compaction
+		// explains it (mayDiffer).
 		if span.indexed && from == span.first && from >= w.log.start {
 			if run := rest[:min(span.len, int64(len(rest)))]; int64(len(run)) == span.len && w.reader.index.checkBytes(span.indexEntry, run) == nil {
 				rest, err = rest[len(run):], w.add(run)
@@ -149,8 +156,8 @@ func (w *rewrite) splice(c Copy) (err error) {
 				break
 			}
 		}
-		// Prove one batch by its leader epoch. It must have a valid CRC and this log's epoch for its
-		// offsets, skip no retained offset, and extend the output.
+		// Try the second proof on one batch. The batch must also have a valid CRC, reach beyond the end of
+		// the output, and skip no offset at or above the log start.
 		b, after, corrupt := record.Cut(rest)
 		if corrupt != nil || !w.log.hasEpochOf(b) || b.BaseOffset() > max(from, w.log.start) || b.NextOffset() <= from {
 			break
@@ -194,7 +201,7 @@ func (s *Store) SwapRewrite() (View, error) {
 	if s.rewrite = nil; w == nil || !w.step.Swap {
 		return View{}, errNoRewrite
 	}
-	// Install the output as a compaction does. The pass only carries the output for Store.swap.
+	// Store.swap installs the output of a compaction pass, so wrap this output in an otherwise empty pass.
 	p := &pass{output: w.output}
 	view, err := s.swap(p, &swap{segment: w.output.state.active, last: w.reader.part.seg, generation: w.log.generation, state: w.state})
 	if err == nil {

@@ -1,7 +1,16 @@
 package storage
 
-// This file reads damaged segments for repairs. A run is the consecutive batches that one index entry
-// covers and checksums.
+// This file reads a damaged segment for a repair, to find out which of its batches are still intact.
+//
+// The segment's index divides it into runs, and has the position and a checksum of each. The index may be
+// damaged too. The reader then tries to rebuild it from the segment. If that fails, it cannot tell where
+// the runs of the lost entries begin, and treats them as one unit. That unit is a span (runSpan): normally
+// one run, and otherwise all runs up to the next intact index entry. A caller gets a span from span or
+// seek, verifies it with read, and moves on with after.
+//
+// The reader keeps two kinds of error apart. Damage is the fault of the segment's files, and is a normal
+// result. Any other error, such as a lack of file descriptors, makes the results meaningless, so the caller
+// must check failure before it relies on them.
 
 import (
 	"errors"
@@ -24,7 +33,7 @@ const readAheadBytes = 512 << 10
 type runReader struct {
 	log       *logState
 	part      part         // the segment, with its size and index state in log
-	index     *indexReader // uses a private segment value, so other readers do not see its findings
+	index     *indexReader // has its own copy of the segment, so the corruption it finds is not cached
 	file      vfs.File     // nil if the segment is missing
 	noIndex   bool         // the index file is missing
 	noRebuild bool         // a damaged index is not rebuilt, or cannot be
@@ -45,7 +54,8 @@ type runSpan struct {
 	nextEntry  int64         // number of the index entry that begins the next span
 }
 
-// cached is the counterpart of vfs.Uncached: it leaves a file reading through the page cache.
+// cached returns f unchanged, so that reads use the page cache. It is the alternative to vfs.Uncached as an
+// argument of newRunReader.
 func cached(f vfs.File) vfs.File { return f }
 
 // isDamage reports whether an error is the fault of the file that was read.
@@ -183,7 +193,7 @@ func (r *runReader) load(e indexEntry) ([]byte, error) {
 
 // A runContent is what a span still holds.
 type runContent struct {
-	intact []byte        // the leading batches that are valid, until the next read
+	intact []byte        // the span's leading intact batches; the next read may overwrite them
 	next   record.Offset // the offset after them
 	damage error         // nil if they are the whole span
 	// unwritable says that the damage cannot be overwritten in place.

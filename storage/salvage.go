@@ -33,10 +33,10 @@ type Salvage struct {
 	UnusedLogs []LogID
 	// LogsMayBeMissing says that whole logs may be gone without a trace.
 	LogsMayBeMissing bool
-	// Dir receives the files that are replaced.
+	// Dir is the directory to which Apply moves the old files that it replaces.
 	Dir string
-	// Interrupted says that an earlier salvage was committed and not completed. Apply
-	// completes it. Only Dir is set then.
+	// Interrupted says that an earlier salvage was committed but did not finish moving its files. Apply
+	// then only completes that salvage, and Dir is the only other field that is set.
 	Interrupted bool
 
 	fs       vfs.FS
@@ -63,8 +63,8 @@ type SalvagedLog struct {
 
 	metadata *logMetadata
 	pieces   []intactRange // the batches that make up the log, ascending by offset
-	// prefix says that the log has no hole and no stale record: it is what this replica once held, or the
-	// beginning of that. A follower may then continue it.
+	// prefix says that the log is what this replica once held, or the beginning of that: it lacks no offset
+	// before its end, and has no record that a truncation had removed. A follower may then continue it.
 	prefix bool
 }
 
@@ -73,12 +73,12 @@ type OffsetRange struct{ From, To record.Offset }
 
 func (r OffsetRange) String() string { return fmt.Sprintf("%d-%d", r.From, r.To-1) }
 
-// SalvageOptions are the operator's part of a salvage.
+// SalvageOptions holds the operator's decisions about a plan.
 type SalvageOptions struct {
 	// Accept reports whether a log may be served without its lost records, whose offsets
 	// then become gap batches. If it is nil, no operator has seen the plan.
 	Accept func(*SalvagedLog) bool
-	// Report is saved in Salvage.Dir.
+	// Report is a text for the operator, which is saved as a file in Salvage.Dir.
 	Report string
 }
 
@@ -97,6 +97,8 @@ func PlanSalvage(fsys vfs.FS, cfg Config, selected func(LogID) bool) (*Salvage, 
 	return planSalvage(fsys, cfg, cause, selected)
 }
 
+// planSalvage reads what is known about each log, and then assembles the selected logs from their segments.
+// cause is the result of diagnose.
 func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogID) bool) (*Salvage, error) {
 	m, err := readSalvageMetadata(fsys, cfg, cause)
 	if err != nil {
@@ -164,7 +166,8 @@ func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	return s, out, err
 }
 
-// Salvageable reports whether an error of Open is about files that a salvage replaces.
+// Salvageable reports whether an error of Open is corruption that a salvage can remove. That excludes the
+// files of the metadata quorum, which a salvage does not touch.
 func Salvageable(err error) bool {
 	var d *DamageError
 	return errors.As(err, &d) && !strings.HasPrefix(d.File, quorumDir)
@@ -207,6 +210,7 @@ func replayReadOnly(fsys vfs.FS) (*replay, error) {
 	if err != nil {
 		return nil, &DamageError{File: checkpointName, What: err.Error()}
 	}
+	// mark is the file that a clean shutdown leaves, and is unrelated to a salvage mark.
 	mark, clean := readClean(fsys)
 	from, err := journalStart(fsys, c, mark, clean)
 	if err != nil {

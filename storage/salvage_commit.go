@@ -1,7 +1,12 @@
 package storage
 
-// A salvage writes its files to a staging directory, and commits by writing a manifest.
-// Everything after that is a rename, and can be repeated.
+// This file makes a salvage atomic, so that a crash leaves either the old store or the new one:
+//   - The salvage first writes its new files to stagingDir.
+//   - It commits by writing the manifest, which lists the old files to replace.
+//   - completeSalvage moves those old files to a numbered directory in salvagedDir, where they are kept
+//     for the operator. It then moves the new files into place, and removes the manifest.
+//
+// As long as the manifest exists, completeSalvage can be repeated after a crash.
 
 import (
 	"errors"
@@ -23,7 +28,7 @@ const (
 	manifestName = salvagedDir + "/manifest"
 )
 
-// A manifest lists the files that a salvage replaces, and the directory that receives them.
+// A manifest lists the old files that a salvage replaces, and the directory to which they are moved.
 type manifest struct {
 	dir      string
 	replaced []string
@@ -52,7 +57,8 @@ func readManifest(fsys vfs.FS) (*manifest, error) {
 	return &manifest{lines[0], lines[1:]}, nil
 }
 
-// nextSalvageDir returns the first name after those of earlier salvages.
+// nextSalvageDir returns the directory for the old files of a new salvage. It is numbered after those of
+// earlier salvages.
 func nextSalvageDir(fsys vfs.FS) (string, error) {
 	names, err := fsys.List(salvagedDir)
 	if err != nil {
@@ -75,7 +81,8 @@ func resetStagingDir(fsys vfs.FS) error {
 			return fmt.Errorf("create %s: %w", dir, err)
 		}
 	}
-	// The removal of an earlier manifest must be durable before anything is staged.
+	// Make the removal of an earlier manifest durable before anything is staged. If a crash brought that
+	// manifest back, it would install this salvage's unfinished files.
 	if err := syncDirs(fsys, "", salvagedDir); err != nil {
 		return err
 	}
@@ -89,7 +96,8 @@ func resetStagingDir(fsys vfs.FS) error {
 	return nil
 }
 
-// destination returns where a store keeps a file with this base name, or "".
+// destination returns the path at which a store keeps a file with this base name. It returns "" unless the
+// name is that of a segment, an index, a journal file or the checkpoint.
 func destination(name string) string {
 	switch _, _, _, _, isSegment := parseSegmentName(name); {
 	case isSegment:
@@ -145,7 +153,8 @@ func completeSalvage(fsys vfs.FS) error {
 	return syncDirs(fsys, salvagedDir)
 }
 
-// installStaged empties the staging directory. Files that the store does not use go to keptDir.
+// installStaged moves the staged files to their places in the store, the checkpoint last. Staged files that
+// are not part of a store, such as the report, go to keptDir.
 func installStaged(fsys vfs.FS, keptDir string) error {
 	staged, err := fsys.List(stagingDir)
 	if err != nil {

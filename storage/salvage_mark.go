@@ -2,33 +2,37 @@ package storage
 
 import "github.com/pawlbroker/pawl/storage/record"
 
-// A log that may have lost records is marked in the checkpoint's corruption field, so
-// releases that know nothing of salvages keep it offline. The field's file is markFile,
-// and its position holds these flags.
+// A salvage rebuilds a damaged store from what is left of its files, and may lose records in doing so. It
+// puts a mark on each log that may be incomplete. The broker keeps a marked log offline until it decides
+// that the log is safe to use, and then removes the mark with Edits.Resume.
+//
+// The checkpoint has no field for the mark. The mark is instead encoded as a DamageError, and stored where
+// the checkpoint records a log's corruption, so that releases without salvages also keep the log offline.
+// In such a DamageError, File is markFile and Pos is a set of the following flags.
 const (
 	markFile = "salvaged"
 
 	markEndUnknown = 1 // records after the log end may be lost
-	markPrefix     = 2 // the log has no hole and no stale record; see SalvageMark.Prefix
-	markAccepted   = 4 // an operator has accepted the loss
+	markPrefix     = 2 // see SalvageMark.Prefix
+	markAccepted   = 4 // see SalvageMark.Accepted
 )
 
-// MissingLogs returns the id of an empty placeholder log. A salvage that no operator has reviewed
-// creates it if whole logs may have been lost without a trace.
+// MissingLogs returns the id of an empty placeholder log, whose mark warns that whole logs may have been
+// lost without a trace. Only a salvage that runs without an operator creates it.
 func MissingLogs() LogID { return LogID{Partition: -1} }
 
-// A SalvageMark says in which roles a salvaged log may return to service. The caller returns it to
-// service with Edits.Resume.
+// A SalvageMark is the decoded form of a mark. It says in which roles the log may return to service.
 type SalvageMark struct {
-	// Prefix says that the log has no hole and no stale record, so a follower may continue it. Its start
+	// Prefix says that the log is a prefix of what this replica held: it lacks no offset before its end,
+	// and has no record that a truncation had removed. A follower may therefore continue it. Its start
 	// offset may be lower or higher than before the salvage.
 	Prefix bool
 	// Accepted says that an operator has accepted the loss, so the log may lead.
 	Accepted bool
 }
 
-// SalvageMark reports whether Damage is the mark of a salvage. The View, Snapshot and After
-// of a log with Prefix or Accepted are valid.
+// SalvageMark decodes l.Damage, and reports whether that is a mark rather than real corruption. If the
+// result has Prefix or Accepted, l.View, l.Snapshot and l.After are valid although l.Damage is set.
 func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
 	if l.Damage == nil || l.Damage.File != markFile {
 		return SalvageMark{}, false
@@ -36,19 +40,20 @@ func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
 	return SalvageMark{Prefix: l.Damage.Pos&markPrefix != 0, Accepted: l.Damage.Pos&markAccepted != 0}, true
 }
 
-// A logMark is the mark of a log, which lasts until the log is changed or resumed. end and generation are
-// the log's when it was marked, so an append, truncation or reset makes the mark void.
+// A logMark is a mark as a Log holds it in memory, with the log's end offset and generation at the time of
+// marking. An append, truncation or reset changes one of those two, and so cancels the mark.
 type logMark struct {
-	damage     *DamageError
+	damage     *DamageError // the encoded mark
 	end        record.Offset
 	generation uint32
 }
 
+// setMark marks the log with d. The partition snapshot that is stored beside the mark stays unchanged.
 func (l *Log) setMark(d *DamageError) {
 	l.setRareState(l.deletedSnapshot(), &logMark{d, l.view.end, l.view.generation})
 }
 
-// marked returns the log's mark, or nil.
+// marked returns the log's encoded mark, or nil if it has none or has changed since it was marked.
 func (l *Log) marked() *DamageError {
 	if m := l.rareState().mark; m != nil && m.end == l.view.end && m.generation == l.view.generation {
 		return m.damage
@@ -56,10 +61,12 @@ func (l *Log) marked() *DamageError {
 	return nil
 }
 
-// reportedDamage returns why the log must not be served, or nil. A log may have both a mark and damage.
-// If the mark has neither markPrefix nor markAccepted, it is reported, because the salvage itself may
-// have left segments without files. Otherwise the log should have been readable, and the damage is
-// reported.
+// reportedDamage returns why the log must not be served: its mark, its real corruption (l.view.damage), or
+// nil. If the log has both, the mark's flags decide:
+//   - With markPrefix or markAccepted, the salvage left a readable log. The corruption is therefore new,
+//     and is reported.
+//   - With neither, the salvage may have left segments without files on purpose, for lost offsets. Those
+//     look like corruption, so the mark is reported.
 func (l *Log) reportedDamage() *DamageError {
 	if m := l.marked(); m != nil && (l.view.damage == nil || m.Pos&(markPrefix|markAccepted) == 0) {
 		return m
@@ -67,13 +74,14 @@ func (l *Log) reportedDamage() *DamageError {
 	return l.view.damage
 }
 
-// Resume removes the mark of a salvage from a log.
+// Resume adds an edit that durably removes a log's mark.
 func (e *Edits) Resume(id LogID) {
 	l := e.log(id)
 	if l == nil {
 		return
 	}
-	// The record only repeats the current start offset. Replay clears the mark at any record of the log.
+	// No kind of journal record is dedicated to this, because replay removes the mark at any record of the
+	// log. So write a kindStart that sets the log start offset to the value that it already has.
 	e.change(func() View {
 		l.clearMark()
 		return View{l.view}

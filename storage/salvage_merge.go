@@ -1,12 +1,17 @@
 package storage
 
-// This file assembles one salvaged log from its sources, which are the segments that may hold its
-// batches. A source is live if the checkpoint or the journal names it as part of the log. It is compacted
-// if compaction, a repair, a split or a salvage wrote it, rather than appends. A piece is a range of
-// intact batches that was chosen for the result.
+// This file is the step of a salvage that assembles one log from its segments. It starts from a
+// logMetadata, which is what the checkpoint, the journal and the file names still say about the log.
 //
-// A log's generation counts its truncations, and is in the file name of every source that is not
-// compacted. A batch is stale if a truncation has removed it from the log, although a file still has it.
+// A source is a segment that may hold batches of the log. It is live if the checkpoint or the journal names
+// it as part of the log. Other sources are either left over from a truncation or compaction, or were named
+// only by metadata that is lost. A batch is stale if a truncation has removed it from the log, although a
+// file still has it. A segment's generation shows which truncations came after it, unless the segment is
+// compacted.
+//
+// mergeLog scans the sources from the most trusted to the least, and takes the intact batches that are not
+// stale and whose offsets it still lacks. Each range of batches that it takes is a piece. The offsets that
+// no piece covers are holes, and are reported as lost.
 
 import (
 	"maps"
@@ -18,12 +23,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// mergeLog assembles a log from the intact batches of its sources. Where sources overlap, the first in
-// the order of usableSources is used. The result's prefix flag, which lets a follower continue the log,
-// starts out set and is cleared by any sign of a hole or a stale batch. mergeLog also updates l.
+// mergeLog assembles a log from the intact batches of its sources, and updates l to match the result. The
+// result's prefix flag lets a follower continue the log. It starts out set, and any sign of a hole or of a
+// stale batch clears it.
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
+	// l.exact says that no journal record of the log is missing.
 	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.damage != nil, prefix: true}
-	// This damage is the mark of an earlier salvage, and its Pos holds flags. Carry that outcome over.
+	// An earlier salvage has marked the log, and Pos holds that mark's flags. Start from its findings: the
+	// log counts as damaged unless the loss was accepted, and is a prefix only if it was one then.
 	if l.damage != nil && l.damage.File == markFile {
 		out.Damaged, out.prefix = l.damage.Pos&markAccepted == 0, l.damage.Pos&markPrefix != 0
 	}
@@ -58,7 +65,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 		out.HasFiles, out.prefix = out.HasFiles || s.onDisk, out.prefix && !(used && scan.mismatch)
 		if used && s.compacted() && !s.live {
 			out.prefix = false
-			l.forgetSnapshot() // it may list transactions whose markers were removed
+			l.forgetSnapshot() // it may list open transactions whose markers this source lacks
 		}
 		// If the log start is unknown, every source counts towards it, except a compacted one that is
 		// neither live nor used, which may never have been part of the log.
@@ -76,9 +83,9 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	return out, nil
 }
 
-// usableSources returns the sources in the order of preference: the live segments, the
-// others that appends have written, and the other compacted ones, which may be the output of
-// an unfinished pass. It adds the truncations that the names of the segments imply.
+// usableSources returns the sources from the most trusted to the least: the live ones, then the other
+// uncompacted ones, and last the other compacted ones, which may be the output of an unfinished compaction.
+// It also adds to l the truncations that the sources' generations reveal.
 func (l *logMetadata) usableSources() []*source {
 	rank := func(s *source) int {
 		switch {
@@ -127,8 +134,8 @@ func (l *logMetadata) usableSources() []*source {
 	return sources
 }
 
-// superseded reports whether a source is the input of a finished compaction. It may have aborted
-// records and deleted keys whose markers and tombstones are gone.
+// superseded reports whether a finished compaction has replaced the source. Such a source must not be used:
+// it would bring back aborted records and deleted keys whose abort markers and tombstones are gone.
 func (l *logMetadata) superseded(s *source) bool {
 	if s.live || s.seg.base >= l.compaction.Clean {
 		return false
@@ -139,7 +146,8 @@ func (l *logMetadata) superseded(s *source) bool {
 	return i >= 0 && s.seg.base < l.live[i].limit && l.live[i].compacted() && s.seg.generation < l.live[i].seg.generation
 }
 
-// limit returns the offset from which a source's batches are stale.
+// limit returns the offset from which a source's batches are stale. That is the lowest of the source's own
+// limit, the log end if it is known, and the offsets of the truncations that may have followed the source.
 func (l *logMetadata) limit(s *source) record.Offset {
 	limit := s.limit
 	if l.endKnown {
@@ -180,8 +188,8 @@ func (l *SalvagedLog) insert(fsys vfs.FS, r intactRange) error {
 	return err
 }
 
-// finish settles the log's bounds, joins adjacent pieces of one source, and lists the lost offsets. It
-// then adjusts the compaction state and the partition snapshot in l.metadata to what is left.
+// finish computes the log's start and end offsets, joins adjacent pieces of one source, and lists the lost
+// offsets. It then adjusts the compaction state and the partition snapshot in l.metadata to what is left.
 func (l *SalvagedLog) finish() {
 	m := l.metadata
 	if n := len(l.pieces); n > 0 {
@@ -216,7 +224,7 @@ func (l *SalvagedLog) finish() {
 	}
 	switch {
 	case m.exact: // no journal group is missing, so the compaction state is right
-	case compacted: // which tombstones it may have missed is unknown
+	case compacted: // the log may have missed tombstones, so a follower must not continue it
 		l.prefix, m.compaction = false, m.compaction.truncated(l.End)
 	default:
 		// No batch shows signs of compaction, so treat the log as never compacted.

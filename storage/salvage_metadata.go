@@ -1,10 +1,13 @@
 package storage
 
-// This file is the first step of a salvage: it collects what is still known about each log. A log's
-// generation counts its truncations and is part of each segment's file name, so file names also show
-// which batches are stale, that is, removed from the log but still in a file. A group is one numbered,
-// atomic write to the journal. A segment is live if the checkpoint or the journal names it as part of its
-// log.
+// This file is the first step of a salvage: it collects what is still known about each log. It starts from
+// the checkpoint, applies every journal group that is intact, and then lists the segment files. The
+// checkpoint and any number of groups may be missing, so it also tracks which of its facts are certain.
+//
+// The result for a log is a set of sources, which are the segments that may hold its batches, and a list of
+// truncations. A source is live if the checkpoint or the journal names it as part of the log. A batch is
+// stale if a truncation has removed it from the log, although a file still has it. The next step
+// (salvage_merge.go) uses the truncations to leave out the stale batches.
 
 import (
 	"errors"
@@ -38,20 +41,22 @@ type salvageMetadata struct {
 
 	firstFile     journal.Seq // the journal file at which the checkpoint says replay starts
 	lastGroup     uint64      // the highest group number seen so far
-	lastCompacted uint32      // the highest generation of any segment; new files get higher ones
+	lastCompacted uint32      // the highest generation of any segment, which new compacted ones must exceed
 }
 
 // logMetadata is what is known about one log.
 type logMetadata struct {
 	id      LogID
 	deleted bool
-	// exact says that no change of the log is missing. Otherwise start is a lower bound if hasStart is
-	// set, and end is the log end at some time. endKnown says that end is the final log end: no group is
-	// missing after the record that set it.
+	// These flags say how far start and end can be trusted:
+	//   - exact: no journal record of the log is missing.
+	//   - hasStart: the log start offset is at least start. Without it, start is unknown.
+	//   - endKnown: end is the final log end offset, because no group is missing after the record that set
+	//     it. Without it, end is only what the log end offset was at some time.
 	exact, hasStart, endKnown bool
 	start, end                record.Offset
 
-	generation    uint32 // of the next file
+	generation    uint32 // the log's generation, if hasGeneration is set
 	hasGeneration bool
 
 	live        []*source // the segments that the metadata names, ascending
@@ -67,10 +72,10 @@ type logMetadata struct {
 	snapshotEnd               record.Offset
 	compaction                Compaction
 
-	damage *DamageError // as in the checkpoint, or the mark of an earlier salvage
+	damage *DamageError // the corruption or salvage mark that the checkpoint records, or nil
 }
 
-// A truncation means that segments of lower generations are stale from an offset on.
+// A truncation says that the batches from offset on are stale in all segments of a lower generation.
 type truncation struct {
 	generation uint32
 	offset     record.Offset
@@ -84,9 +89,9 @@ type source struct {
 	onDisk bool          // its segment file exists
 	limit  record.Offset // its batches from here on are stale
 
-	patches []patch    // the batches that the journal has for it, ascending
-	runs    []checksum // of the index entries that only the checkpoint has
-	extents []checksum // of the journal's extents, which are records that locate batches without copying them
+	patches []patch    // the journal's copies of its batches, ascending by position
+	runs    []checksum // checksums from the index entries that only the checkpoint has
+	extents []checksum // checksums from the journal's extents for this segment
 
 	size  int64 // the segment's size when times was recorded
 	times segmentTimes
@@ -181,7 +186,8 @@ func metadataOf(log *Log) *logMetadata {
 // readJournal applies the groups from the file first on. If first is 0, because the checkpoint is
 // unusable, it reads the newest files that are numbered consecutively.
 func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *DamageError) error {
-	// After a clean shutdown, mark.journal is the number of the last group.
+	// mark is the file that a clean shutdown leaves, and is unrelated to a salvage mark. If it exists
+	// (clean), mark.journal is the number of the journal's last group.
 	mark, clean := readClean(fsys)
 	fsys = tolerantFS{fsys}
 	if first == 0 {
@@ -210,7 +216,8 @@ func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *Dam
 	return nil
 }
 
-// skipGroups notes that changes of any log may be missing at this point.
+// skipGroups records that journal groups are missing at this point. They may have changed any log, so no
+// log is exact any longer, and no log's end is known.
 func (m *salvageMetadata) skipGroups() {
 	m.complete = false
 	for _, l := range m.logs { //pawl:unordered each by itself
@@ -277,7 +284,7 @@ func (m *salvageMetadata) apply(rec logRecord) {
 	}
 }
 
-// create begins a log all of whose changes are known.
+// create adds an empty log whose creation or reset was found in the journal, so that it starts out exact.
 func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint32) *logMetadata {
 	l := newLogMetadata(id)
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
@@ -289,7 +296,8 @@ func (m *salvageMetadata) create(id LogID, start record.Offset, generation uint3
 	return l
 }
 
-// discover begins a log whose earlier changes are unknown. It may follow a deleted one.
+// discover adds a log whose creation was not found, so that its earlier history is unknown. It may replace
+// a deleted log with the same id.
 func (m *salvageMetadata) discover(id LogID) *logMetadata {
 	l := newLogMetadata(id)
 	if old := m.logs[id]; old != nil && old.hasGeneration {
@@ -336,6 +344,7 @@ func (l *logMetadata) truncate(c truncation) {
 	}
 }
 
+// forgetSnapshot replaces the partition snapshot by the one at the log start.
 func (l *logMetadata) forgetSnapshot() { l.snapshot, l.snapshotEnd = l.deletedSnapshot, l.start }
 
 // append applies a record that appends batches or rolls the segment.
@@ -377,8 +386,8 @@ func (l *logMetadata) replace(rec logRecord) {
 	slices.SortStableFunc(l.live, func(a, b *source) int { return compareOffsets(a.seg.base, b.seg.base) })
 }
 
-// listSegments adds a source for each file in the logs directory. An index proves that its segment
-// existed.
+// listSegments adds a source for each segment that has a file in the logs directory. An index file alone
+// counts too, because it proves that the segment existed.
 func (m *salvageMetadata) listSegments(fsys vfs.FS) error {
 	names, err := fsys.List(logsDir)
 	if err != nil {

@@ -1,8 +1,12 @@
 package storage
 
-// This file writes the store that a salvage has planned. Each log is a sequence of pieces, which are
-// ranges of intact batches in old segments, and of holes, which are lost offsets. A hole is filled with
-// gap batches, which have offsets but no records.
+// This file writes the new store that a salvage has planned. The plan describes each log as a sequence of
+// pieces and holes. A piece is a range of intact batches in an old segment file, and a hole is a range of
+// lost offsets.
+//
+// Each piece becomes one sealed segment. Each hole becomes segments of gap batches if an operator has
+// accepted the loss, and otherwise a segment without files, which keeps the log unreadable. New files go to
+// a staging directory, from which salvage_commit.go installs them.
 
 import (
 	"bytes"
@@ -21,19 +25,20 @@ import (
 
 const (
 	reportName = "report.txt"
-	// maxLostOffsets bounds the gap segments of one hole. Only a misnamed file leaves a larger one.
+	// maxLostOffsets limits the size of a hole, and so the number of segments written for it. A larger hole
+	// can only come from a file whose name has a wrong base offset.
 	maxLostOffsets = 1 << 44
 	// syncBatchFiles is how many files a salvage syncs together.
 	syncBatchFiles = 64
 )
 
-// A salvageWriter writes the files of a salvaged store to the staging directory. A segment
-// that begins with intact batches stays in place; the writer only adds the journal's batches.
+// A salvageWriter writes the files of a salvaged store. A piece at the start of its old file is not copied:
+// the new store uses that file in place.
 type salvageWriter struct {
 	*Salvage
 	opts     SalvageOptions
 	store    *Store          // holds the new logs, only to encode their checkpoint
-	inPlace  map[string]bool // files in logs that the new store uses
+	inPlace  map[string]bool // the old segment and index files that the new store uses
 	unsynced []vfs.File      // open files, which syncFiles syncs and closes
 }
 
@@ -73,8 +78,8 @@ func (p *Salvage) stage(opts SalvageOptions) (replaced []string, err error) {
 	return w.replacedFiles()
 }
 
-// writeCheckpoint stages an empty journal and the checkpoint. Their numbers continue the old
-// ones, so that an old journal file is never taken for a new one.
+// writeCheckpoint stages an empty journal and the checkpoint. The new journal's file and group numbers are
+// above the old ones, so that an old journal file is never taken for a new one.
 func (w *salvageWriter) writeCheckpoint() error {
 	seqs, err := journal.Files(w.fs, journalDir)
 	if err != nil {
@@ -112,8 +117,9 @@ func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
 func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	m, accepted := l.metadata, w.opts.Accept != nil && w.opts.Accept(l)
 	active := w.store.newSegment(l.ID, l.End, m.generation+1)
-	// v's first segment is a placeholder that sets the log start. v.begin replaces the active segment,
-	// and v.roll(nil) seals it and returns its index entries.
+	// v is the new log, which writeHole and writePiece extend. Its initial segment only sets the log start
+	// offset, and is discarded. For each segment, v.begin starts it, v.add accounts for a batch, and
+	// v.roll(nil) seals it and returns its index entries.
 	v := newLogState(w.store.newSegment(l.ID, l.Start, 0))
 	for _, r := range l.pieces {
 		if err := w.writeHole(v, r.first, r.epoch, accepted); err != nil {
@@ -137,8 +143,8 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	return nil
 }
 
-// mark returns the mark that keeps a salvaged log out of service, or nil if the log is known to be
-// whole. The mark is stored as a DamageError whose Pos holds flags.
+// mark returns the salvage mark that keeps a log offline, or nil if the log is known to have lost nothing.
+// A mark is encoded as a DamageError with flags in Pos and a message for the operator in What.
 func (w *salvageWriter) mark(l *SalvagedLog, accepted bool) *DamageError {
 	// old is the mark of an earlier salvage, if any. A log that has one stays marked.
 	old := l.metadata.damage
@@ -187,10 +193,13 @@ func (w *salvageWriter) newSegment(id LogID, base record.Offset) *segment {
 	return w.store.newSegment(id, base, w.store.lastCompacted)
 }
 
-// writeHole covers the offsets from the log end up to next with segments of one gap batch each, since a
-// segment spans at most maxDelta offsets. The gaps continue the log's last leader epoch; epoch is used
-// only if it has none yet. Unless the loss is accepted, the whole hole becomes one segment without files,
-// so the log cannot be served.
+// writeHole covers the lost offsets from the end of v up to next, if there are any.
+//
+// If the loss is accepted, it writes segments of one gap batch each. A large hole needs several, because a
+// segment spans at most maxDelta offsets. Otherwise it adds one segment for the whole hole and writes no
+// files for it, so that the log cannot be served.
+//
+// The gap batches get the last leader epoch of v, or epoch if v has none yet.
 func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.LeaderEpoch, accepted bool) error {
 	if n := len(v.epochs); n > 0 {
 		epoch = v.epochs[n-1].Epoch
@@ -217,8 +226,8 @@ func (w *salvageWriter) writeHole(v *logState, next record.Offset, epoch record.
 	return nil
 }
 
-// dateGaps gives each gap segment, which is one batch header without a timestamp, the age of the next
-// segment, so that it does not delay retention.
+// dateGaps gives each segment that holds only a gap batch the newest timestamp of the following segment. A
+// gap batch has no timestamp of its own, and an undated segment would delay retention.
 func dateGaps(segments []*segment) {
 	for i := len(segments) - 2; i >= 0; i-- {
 		if g, newest := segments[i], segments[i+1].info().Newest; g.size == record.HeaderSize && g.maxTime < 0 && newest > 0 {
@@ -243,8 +252,8 @@ func (w *salvageWriter) writePiece(v *logState, r intactRange) error {
 	if err != nil {
 		return err
 	}
-	// The recorded time of the last append is still valid if the range has nothing that was appended
-	// later.
+	// The metadata recorded the time of the source's last append when the source had s.size bytes. That
+	// time still applies if the piece ends within those bytes.
 	if s.times.modified != 0 && r.to <= s.size {
 		v.times.modified = s.times.modified
 	}

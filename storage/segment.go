@@ -21,7 +21,7 @@ import (
 type segment struct {
 	*volume
 	log        LogID
-	generation uint32 // the log's generation when the file was created, or see compactedGeneration
+	generation uint32 // the log's generation when the file was created, unless the segment is compacted
 	base       record.Offset
 
 	// These fields are fixed when the segment is sealed. Views in which it is still active use
@@ -32,8 +32,9 @@ type segment struct {
 	maxTime record.Timestamp // the greatest timestamp of any batch
 	times   segmentTimes
 
-	// neededUntil is the number of the checkpoint after which recovery no longer reads batches from this
-	// file. Until then the journal has records that give only their positions.
+	// The journal may have extents for this segment, which make recovery read batches from its file.
+	// neededUntil is the number of the checkpoint that supersedes those extents. While the log exists, the
+	// file must not be removed before that checkpoint is durable.
 	neededUntil checkpointNumber
 
 	file  atomic.Pointer[vfs.File]
@@ -49,8 +50,9 @@ type segment struct {
 	gone  atomic.Bool // truncated, deleted or below the log start, so reads may fail
 	dirty bool        // the next checkpoint must sync it; belongs to the log writer
 
-	// unsynced is set if the file has batches without a durable copy. It is meaningless once the
-	// checkpoint neededUntil has finished.
+	// unsynced is set if the file has batches that are neither synced nor copied to the journal. The
+	// checkpoint neededUntil syncs them but does not clear the flag, so it counts only until that is
+	// durable.
 	unsynced bool
 }
 

@@ -18,7 +18,7 @@ const compactedGeneration = 1 << 31
 // refers to the files until they are committed, so recovery removes them after a crash.
 type segmentWriter struct {
 	store       *Store
-	state       *logState // a log whose active segment is the output
+	state       *logState // a scratch log that tracks the output's size and index, as its active segment
 	buffer      []byte    // the end of the output, not written yet
 	bufferBytes int64     // the size at which add flushes buffer
 	written     *int64    // the caller's counter of bytes written
@@ -41,15 +41,16 @@ func (s *Store) newSegmentWriter(first *segment, buffer []byte, bufferBytes int6
 	return &segmentWriter{store: s, state: state, buffer: buffer, bufferBytes: bufferBytes, written: written}
 }
 
-// add appends kept, which is what remains of the batch in, or nil if nothing remains.
+// add takes the next input batch, in, together with kept, which is what compaction has left of it. It
+// appends kept. If kept is nil, the whole batch was removed, and its offsets join the pending gap.
 func (w *segmentWriter) add(in, kept record.Batch) error {
 	// A gap never spans leader epochs, because followers derive them from batches.
 	if kept != nil || in.LeaderEpoch() != w.gapEpoch {
 		w.closeGap()
 	}
 	if kept == nil {
-		// Removing a gap batch changes nothing, since closeGap writes it again, unless it merges with the
-		// removed offsets before it.
+		// The output differs from the input unless in was itself a gap batch, which closeGap writes again.
+		// Even then it differs if a gap is already pending, because the two are merged.
 		w.changed = w.changed || !in.IsGap() || w.gapEnd > w.state.end
 		w.gapEnd, w.gapEpoch = in.NextOffset(), in.LeaderEpoch()
 		return nil

@@ -12,22 +12,27 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Deleted records that share a segment with retained ones are freed by splitting it. Each step
-// copies the end of the segment to a new one and truncates the file, so it needs little space
-// however large the segment is. The last step leaves only deleted records, and removes the file.
+// A split frees the disk space of deleted records, those below the log start offset, that share the log's
+// first segment with retained ones. A file can only be shortened at its end, so the retained batches have
+// to move.
+//
+// They move in steps, so that a split needs little free space however large the segment is. In each step,
+// CopyTail copies the last batches of the segment to a new segment, and Split adds that to the log and
+// truncates the old file. The last step leaves only deleted records in the old file, and removes it.
 
 const (
 	// maxSplitSteps bounds the segments that one segment becomes.
 	maxSplitSteps = 256
-	// splitCostRatio is how many bytes may be copied to free one, unless that is urgent.
+	// splitCostRatio is how many bytes may be copied for each byte freed, unless the split is urgent.
 	splitCostRatio = 4
-	// maxFolioBytes is the largest unit of the page cache. Truncating within a unit zeroes the
-	// rest of it in place, even if sendfile has queued it on a socket.
+	// maxFolioBytes is the largest unit of the page cache (a folio). Truncating a file within a folio
+	// zeroes the rest of the folio, even if sendfile has queued those bytes on a socket. A split therefore
+	// truncates at an aligned size, so that a consumer does not receive the zeros.
 	maxFolioBytes = 2 << 20
 )
 
-// A split holds the copy that CopyTail has made of the end of a log's first segment. No log refers to the
-// copy before Store.Split.
+// A split is the state of one step between CopyTail and Store.Split. input is the log's first segment, and
+// output holds the copy of its last batches, to which no log refers yet.
 type split struct {
 	input  *segment
 	output *segmentWriter

@@ -5,6 +5,30 @@
 // logs it appends to. Segments are written through the page cache and synced by checkpoints.
 // FORMAT.md describes every file and the recovery procedure.
 //
+// # Terms
+//
+//   - The journal is a sequence of groups. A group is one numbered, atomic write of journal records. An
+//     append's record either holds a copy of its batches or is an extent, which only says where in a
+//     segment they are.
+//   - A checkpoint is a file that describes every log. Recovery loads the last one and replays the journal
+//     records that follow it.
+//   - A log is a sequence of segments. The last is active and takes the appends; the others are sealed. A
+//     part is a segment together with its size and index state in one View.
+//   - A run is the consecutive batches that one entry of a segment's index locates and checksums.
+//   - A log's generation is a counter in the names of its new segment files. Each truncation or reset
+//     raises it, so that a file never gets different bytes at the same position.
+//   - A compacted segment is one that compaction, a repair, a split or a salvage wrote, rather than
+//     appends. Its generation comes from a separate counter, which starts at compactedGeneration.
+//   - A gap batch has offsets but no records. It stands for removed records, so that the log's offsets
+//     stay contiguous.
+//   - A partition snapshot is the broker's producer state and high watermark at some offset. Storage keeps
+//     it with the log, but does not interpret it.
+//   - Damage is corruption or a missing file. A repair replaces the damaged batches of a segment by copies
+//     from another replica.
+//   - A salvage rebuilds the whole store from whatever is left of its own files, for example after the
+//     checkpoint or the journal was damaged. It may lose records, so it puts a salvage mark on each
+//     doubtful log, which keeps that log offline.
+//
 // Sources: ARIES (PAPERS.md) for journal, checkpoint and replay; KIP-101 for leader epochs.
 package storage
 

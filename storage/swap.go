@@ -7,12 +7,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// A swap is a pending replacement of consecutive sealed segments (the inputs) by one new segment. It is
-// prepared by a pass, which is one compaction of a log, or by a repair.
+// A swap is a pending replacement of consecutive sealed segments (the inputs) by one new segment (the
+// output). A compaction pass or a repair prepares it from a view, while the log continues to change.
+// Store.swap therefore checks that the replacement still applies before it commits it.
 type swap struct {
-	segment    *segment   // replaces the segments in its range; nil if they are unchanged
+	segment    *segment   // the output; nil if the inputs stay and only the compaction state advances
 	last       *segment   // the last input
-	generation uint32     // of the log when the pass began
+	generation uint32     // the log's generation in that view; a truncation or reset changes it
 	state      Compaction // how far the output is compacted; merged into the log's state
 }
 
@@ -62,8 +63,8 @@ func (s *Store) swap(p *pass, sw *swap) (View, error) {
 			offset: g.next, entries: g.entries, maxTime: g.maxTime, times: g.times,
 		})
 	}
-	// First sync the log's unsynced batches. They may be the newer records for whose sake older ones were
-	// removed, and a crash must not lose both the old and the new value of a key.
+	// Compaction may have removed a key's old record because of a newer one that is still only in the page
+	// cache. Sync the log's unsynced batches first, so that a crash cannot lose both records.
 	var syncs segmentSyncs
 	syncs.add(s, l.view, l.view.end)
 	if err := s.syncAndCommitRecords(&syncs, records...); err != nil {
@@ -90,8 +91,9 @@ func (s *logState) replace(g *segment) (dropped []*segment) {
 	return dropped
 }
 
-// replace replays a kindReplace record. If replay has stopped at missing batches (a hole), the segments
-// to replace may be unknown, and the record is skipped.
+// replace replays a kindReplace journal record, which Store.swap wrote. If replay has found that earlier
+// batches of the log are missing (l.hole), it has ignored the appends since then, and may not know the
+// segments to replace. It then skips the record. Otherwise unknown segments are an error.
 func (r *replay) replace(l *replayed, rec logRecord) error {
 	g := r.s.newSegment(rec.log, rec.base, rec.generation)
 	// In this kind of record, pos is the segment's size and offset is its end.

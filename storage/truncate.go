@@ -9,6 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// A truncation has four steps, so that a failure either changes nothing or is completed by recovery:
+//   - planTruncate finds the batch boundary, and describes the result in a journal record.
+//   - prepareTruncate extends the index file in advance, while a full disk can still be reported.
+//   - commitRecords makes the journal record durable.
+//   - applyTruncate shortens the files and updates the log in memory.
+//
+// Segments above the new log end are dropped whole. At most one segment contains the new end and must be
+// shortened, together with its index. The code calls that segment cut.
+
 // commitRecords appends records to the journal as one group, and syncs it.
 func (s *Store) commitRecords(records ...logRecord) error {
 	var d journal.Draft
@@ -93,11 +102,12 @@ func (l *Log) advanceStart(after *logState, deleted []byte) {
 	}
 }
 
-// planTruncate returns the journal record for a truncation to end, and changes nothing. The record's
-// offset is the new log end, which is below end if end lies inside a batch. If a segment must be
-// shortened, cut is set, and the record has that segment's base, generation and new size (pos), the
-// number of index entries that it keeps, and the last of them. A truncation to the log end offset only
-// seals the active segment.
+// planTruncate returns the journal record for a truncation to end, and changes nothing. The record's offset
+// is the new log end, which is below end if end lies inside a batch. Its next is the log's new generation.
+//
+// If a segment must be shortened, the record has cut set. Then base and generation identify the segment,
+// pos is its new size, entries is the number of index entries that it keeps, and last is the last of those.
+// If end is the log end offset, the record only seals the active segment.
 func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 	r := logRecord{kind: kindTruncate, place: place{log: s.log}, offset: end, next: s.generation + 1}
 	if end <= s.start {
@@ -164,9 +174,9 @@ func (s *logState) planTruncate(end record.Offset) (logRecord, error) {
 	return r, nil
 }
 
-// prepareTruncate extends the index file to the length that the truncated segment needs; the
-// entries may be overwritten later. It runs before the journal record is written, so that a full
-// disk cannot interrupt a committed truncation.
+// prepareTruncate writes the index entries that the shortened segment keeps but that are not yet in its
+// index file. applyTruncate then only overwrites and shortens files, so a full disk cannot interrupt a
+// committed truncation. If the truncation is not committed, later index writes overwrite these entries.
 func (s *Store) prepareTruncate(v *logState, r logRecord) error {
 	// The file can be too short only if the active segment is shortened and keeps entries that are still
 	// in memory. v.indexed is the number of entries in the file, and v.pending holds the following ones.

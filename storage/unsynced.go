@@ -1,9 +1,16 @@
 package storage
 
-// A Write with SkipJournal leaves an unsynced extent: the journal says where the batches
-// are, but holds no copy of them. A power failure may lose them although their record is
-// durable. Recovery therefore verifies unsynced extents, and ends a log at the first one
-// that is invalid. Whatever must outlive a crash syncs the log's earlier extents first.
+// This file handles the appends of a Write with SkipJournal, which go only to the page cache. Their journal
+// record is an unsynced extent: it says where the batches are, but has no copy of them, and the segment has
+// not been synced. A power failure may therefore lose the batches although the record survives.
+//
+// While the store runs, it tracks the segments that have unsynced extents. It syncs them before a change
+// that depends on their batches, such as a durable append or a compaction of the same log. A journal record
+// then proves the sync: either a kindSynced, or the record of a later ordinary append.
+//
+// Recovery verifies the batches of each unsynced extent, and may find them invalid. If no later record
+// proves a sync, a power failure explains the loss, and recovery truncates the log there. Otherwise the log
+// is corrupt.
 
 import (
 	"errors"
@@ -16,7 +23,8 @@ import (
 )
 
 // unsyncedSegments returns the segments of a log that begin below end and have unsynced extents. A
-// segment's unsynced flag no longer counts once the checkpoint neededUntil, which syncs it, is durable.
+// checkpoint syncs segments without clearing their unsynced flags, so a flag counts only until the
+// checkpoint with the number neededUntil is durable.
 func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*segment) {
 	if _, ok := s.unsynced[v.log]; !ok {
 		return nil
@@ -30,13 +38,13 @@ func (s *Store) unsyncedSegments(v *logState, end record.Offset) (segments []*se
 	return segments
 }
 
-// segmentSyncs collects unsynced segments, and the records that prove their sync.
+// segmentSyncs collects segments to sync, and the kindSynced records to journal once they are synced.
 type segmentSyncs struct {
 	segments []*segment
 	records  []logRecord
 }
 
-// add collects the segments that hold a log's batches below end.
+// add collects the log's segments that begin below end and have unsynced extents.
 func (y *segmentSyncs) add(s *Store, v *logState, end record.Offset) {
 	if segments := s.unsyncedSegments(v, end); len(segments) > 0 {
 		y.segments = append(y.segments, segments...)
@@ -215,9 +223,10 @@ func (s *Store) rewriteFrom(p part, pos int64) error {
 	return nil
 }
 
-// trackUnsynced updates the unsynced flags of a log's segments after a commit group has written st, its
-// changes to that log. Either the append is an unsynced extent, which marks every segment that it wrote
-// to, or the group also syncs the segments with earlier unsynced extents (st.earlier).
+// trackUnsynced updates the unsynced flags after a commit group has appended to a log. st describes that
+// append. If it is an unsynced extent, every segment that it wrote to (st.pieces) becomes unsynced. Any
+// other append also syncs the segments of the log's earlier unsynced extents (st.earlier), so the log then
+// has none left.
 func (s *Store) trackUnsynced(st *stage) {
 	if st.kind(s.cfg.LargeAppend) == kindUnsynced {
 		for _, p := range st.pieces {

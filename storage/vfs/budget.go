@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// overdraftBytes is what may be written to a directory that already exceeds its
-// budget. Without it a node could neither start nor record a deletion.
+// overdraftBytes is how much more may be written to a directory that already exceeds its budget when it is
+// opened. Without this overdraft a node could neither start nor record a deletion.
 const overdraftBytes = 16 << 20
 
 // budgetFS limits the total length of the files of another FS.
@@ -30,7 +30,8 @@ type budgetFS struct {
 // usage is the space charged for one file.
 type usage struct {
 	bytes int64
-	// refs counts the file's name and descriptors. The last one frees the space.
+	// refs counts the file's open descriptors, plus one while it has a name. As on a real disk, the space
+	// is freed only when that reaches zero.
 	refs int
 }
 
@@ -166,8 +167,8 @@ func (b *budgetFS) unref(u *usage) {
 	}
 }
 
-// charge sets the length of a file. An overdraft ends once a tenth of the budget is free, or
-// overdraftBytes if that is less, so that there is room to work. The caller holds mu.
+// charge accounts for a file's new length. It also ends an overdraft, but only once there is room to work
+// without one: a tenth of the budget must be free, or overdraftBytes if that is less. The caller holds mu.
 func (b *budgetFS) charge(u *usage, bytes int64) {
 	b.used += bytes - u.bytes
 	u.bytes = bytes
