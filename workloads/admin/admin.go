@@ -55,9 +55,9 @@ func (c Config) Validate() error {
 
 // Workload implements workloads.Workload.
 type Workload struct {
-	// Apart reports whether the nodes' metadata may still differ during the final reads. If not, those
-	// reads require the cluster's current state (GetConfig.Now). The host may replace the default, which
-	// returns false.
+	// Apart reports whether the nodes may still have different metadata. It is called for each final read.
+	// If it returns false, the read must return the cluster's current state (GetConfig.Now); otherwise it
+	// may return one node's stale state. The default always returns false, and the host may replace it.
 	Apart func() bool
 
 	config   Config
@@ -102,8 +102,8 @@ func (w *Workload) Next(id history.Client, _ history.Time, rng *rand.Rand) (work
 	}
 	c.operations++
 	w.inFlight++
-	// Each kind of operation takes its share off dice, and is chosen if that makes dice negative. A token
-	// is the unique config value that a creation or a change writes.
+	// Choose the operation by subtracting each kind's share from dice, until dice is negative. A creation
+	// or a change writes a token, which is a config value that no other operation writes.
 	name, dice := w.config.Topics[rng.IntN(len(w.config.Topics))], rng.IntN(1000)
 	if dice -= w.config.DeletePerMille; dice < 0 {
 		return workloads.DeleteTopic{Topic: name}, true

@@ -10,8 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// Config describes a load. The raw drivers are Produce and Fetch; the franz-go drivers are the
-// functions named Franz. A zero field takes its default, if it has one.
+// Config describes a load. A zero field takes its default, if it has one.
+//
+// A driver is a function that runs a load. The raw drivers, Produce and Fetch, send pre-encoded requests on
+// connections of their own. The drivers whose names begin with Franz use the franz-go client.
 type Config struct {
 	// Brokers are host:port of at least one broker.
 	Brokers []string
@@ -46,12 +48,13 @@ type Config struct {
 	// the client as much as reading does.
 	Verify bool
 
-	// Warmup is not measured; Duration is. With Count, the run ends instead after
-	// that many requests (records, for franz-go), all measured.
+	// By default a run lasts for Warmup, which is not measured, and then for Duration, which is. If Count
+	// is set, the run instead ends after that many requests, or records for a franz-go driver, and all of
+	// them are measured.
 	Warmup, Duration time.Duration
 	Count            int64
-	// Drain measures from the first request to the last response, without a warm-up,
-	// so that the result counts every acknowledged record.
+	// Drain skips the warm-up, sends for Duration, and then also measures the responses that are still
+	// outstanding, so that the result counts every acknowledged record.
 	Drain bool
 	// Once makes Fetch read each partition exactly once, on a connection of its own,
 	// instead of running for a duration or a count.
@@ -105,9 +108,10 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// window is the measured period of a run. It has one of three forms: a fixed period after a warm-up (begin
-// and end), a number of requests (count), or a deadline for sending, after which the outstanding responses
-// are still awaited and measured (end and drain).
+// window is the measured period of a run. It has one of three forms:
+//   - With begin and end, it is a fixed period after a warm-up.
+//   - With count, it lasts until that many requests have completed.
+//   - With end and drain, sending stops at end, and the window lasts until the last response.
 type window struct {
 	begin, end time.Time // zero means unbounded
 	count      int64     // requests, if not bounded by time

@@ -11,6 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file is the raw Fetch driver, which keeps the client's cost low by avoiding a general codec. It
+// encodes one request in advance, and patches the correlation id, partition and offset into it for each
+// send. It reads responses at fixed positions, and looks only at the batch headers unless Config.Verify is
+// set.
+//
+// A cursor is a read position in one partition. A connection has one cursor for each request in flight, and
+// uses them in turn. A cursor that reaches the high watermark returns to offset 0.
+
 // fetchWaitMillis is how long the broker may wait for data. It only applies to an empty partition,
 // because a cursor returns to offset 0 at the high watermark.
 const fetchWaitMillis = 500
@@ -28,8 +36,8 @@ func Fetch(ctx context.Context, cfg Config) (Result, error) {
 	})
 }
 
-// fetcher is the driver for Fetch requests. It patches one pre-encoded request. Each request in flight
-// has its own cursor, because the next offset is known only from the response.
+// fetcher sends the Fetch requests of one connection and reads their responses. A cursor can have only one
+// request in flight, because its next offset is known only from the response.
 type fetcher struct {
 	link                  *link
 	topic                 string
@@ -67,10 +75,11 @@ func fetchRequest(cfg Config, partition int32, offset int64) *kmsg.FetchRequest 
 	return request
 }
 
-// newFetcher returns the driver of connection number conn, whose broker leads the given partitions. It
-// locates the partition and the offset in the encoded request by comparing it with encodings in which they
-// are -1. Each cursor stays with one partition, and each connection's cursors start where those of the
-// previous connection end.
+// newFetcher returns the fetcher of connection number conn, whose broker leads the given partitions. Those
+// are dealt out in turn to the cursors of all connections.
+//
+// To find the position of a field in the encoded request, it encodes the request again with that field set
+// to -1, and looks for the first byte that differs.
 func newFetcher(l *link, cfg Config, partitions []int32, conn int) *fetcher {
 	frame := formatter.AppendRequest(nil, fetchRequest(cfg, 0, 0), 0)
 	f := &fetcher{

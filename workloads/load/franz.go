@@ -15,10 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// This file has the drivers that use franz-go. Each runs its load in a goroutine, which closes done when
-// it has finished, while window.measure waits for that and times the measured period. The window also
-// says whether more may be sent (admits) and whether a result is measured (includes). If its count is
-// not 0, the run ends after that many records instead of after a time.
+// This file has the drivers that use franz-go. They share one structure. A goroutine runs the load, adds
+// the results to a tally, and closes the channel done when it has finished. Meanwhile the caller's
+// goroutine waits for done in window.measure, which times the run.
+//
+// The window is the measured period. window.admits says whether another record may be sent, and
+// window.includes whether a result counts. If window.count is not 0, the run ends after that many records
+// instead of after a time.
 
 // options returns the franz-go options for the load, followed by extra.
 func (c Config) options(extra []kgo.Opt) []kgo.Opt {

@@ -13,6 +13,10 @@ import (
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
+// This file manages the clusters under test. A deployment is one running cluster. Starting one is slow,
+// above all for Kafka, so the suite starts it when a row (a workload) first needs it and reuses it for
+// later rows. In between, release deletes its topics. discard stops a cluster that cannot be reused.
+
 // deploymentKey identifies a cluster that the rows (workloads) of a run share.
 type deploymentKey struct {
 	system results.System

@@ -29,8 +29,9 @@ const (
 type extras struct {
 	// countWrites measures the bytes written to the disk per payload byte and replica.
 	countWrites bool
-	// steadyState counts writes without a final sync, for a load that begins and ends
-	// with the same amount of dirty data.
+	// steadyState omits the sync that otherwise precedes the final count of disk writes. It suits a load
+	// that begins and ends with the same amount of dirty data, where that sync would add earlier writes to
+	// the count.
 	steadyState bool
 	profile     string // file for a CPU profile, if any
 }

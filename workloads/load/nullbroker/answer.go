@@ -10,7 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file has the handlers of the APIs that the null broker serves.
+// This file has the handlers of the APIs that the null broker serves. A handler does not write to the
+// socket: it appends its response to the connection's buffer, c.out. conn.flush later syncs the written
+// partitions, waits for the other brokers, and sends the buffer. Only a Fetch calls flush itself, before it
+// waits for data or sends records.
+//
+// Produce and Fetch are what the benchmarks measure, so their handlers avoid allocations and copies. The
+// other APIs go through Broker.answer, and do just enough for a client to get started.
 
 // limits is the range of served versions of an API, and its first flexible version (KIP-482) or -1.
 type limits struct{ min, max, flexible int16 }

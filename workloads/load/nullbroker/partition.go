@@ -27,13 +27,14 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// partition is a file and a dense index of its batches.
+// partition is a file and an index with an entry for each of its batches.
 //
-// Invariant: synced <= end, committed <= next; [0, synced) of the file holds the
-// records [0, committed).
+// It tracks two points, each as a byte position in the file and as an offset. The log end is the position
+// end and the offset next. The high watermark, up to which fetches may read, is the position synced and the
+// offset committed. It never exceeds the log end.
 //
-// In the modes that store records without syncing, synced and committed advance with each write. In the
-// modes that store nothing, only next advances.
+// In the mode Fsync, the high watermark advances when a sync completes. In the other modes that store
+// records, it advances with each write. In the modes that store nothing, only next advances.
 type partition struct {
 	broker *Broker
 	path   string
@@ -41,10 +42,10 @@ type partition struct {
 	mu        sync.Mutex
 	syncDone  sync.Cond // broadcast when syncing becomes false
 	file      *os.File  // nil until the first write
-	end       int64     // bytes written
-	next      int64     // offset of the next record
-	synced    int64     // bytes that may be fetched
-	committed int64     // the high watermark
+	end       int64     // the log end, as a position
+	next      int64     // the log end, as an offset
+	synced    int64     // the high watermark, as a position
+	committed int64     // the high watermark, as an offset
 	syncing   bool
 	failed    error // the error of a failed sync, after which the file's contents are unknown
 	index     []batchAt
@@ -142,7 +143,7 @@ func (p *partition) write(batches []byte) (err error) {
 	return nil
 }
 
-// expose makes the file visible to fetches up to a position and its offset. The caller holds p.mu.
+// expose advances the high watermark and wakes the waiting fetches. The caller holds p.mu.
 func (p *partition) expose(position, offset int64) {
 	p.synced, p.committed = position, offset
 	p.broker.appended.notify()

@@ -9,6 +9,11 @@ import (
 	"time"
 )
 
+// This file renders a Set of results as Markdown tables. A Row is a workload, not a table row: it gets one
+// table line for each Mode (durability setting) in which it ran, and each system has a column. A table
+// entry is a Figure, which is the median of one metric over all rounds. Empty columns and tables are left
+// out.
+
 var labels = map[Metric]string{
 	MBPerSecond: "MB/s", RecordsPerSecond: "records/s", TransactionsPerSecond: "transactions/s",
 	P50: "p50", P99: "p99", P999: "p99.9", P99Alone: "p99 without catch-up", MeanRoundTrip: "mean",

@@ -1,5 +1,9 @@
 // Package results defines the benchmark's result files and turns them into tables.
 // A file has one JSON Entry per line.
+//
+// A Row is one workload. A Contender is a system under test with one durability setting, and a Mode selects
+// the contenders that are compared with each other. The benchmark measures each contender of a row in
+// several rounds. One such measurement is a Cell, and a Figure summarizes one metric over the rounds.
 package results
 
 import (

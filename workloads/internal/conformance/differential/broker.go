@@ -67,16 +67,20 @@ func (c *client) poll(req kmsg.Request, done func(kmsg.Response) bool) error {
 	}
 }
 
-// metadataBarrier waits until Kafka's broker has applied the changes that its controller has
-// acknowledged. It writes a counter to the metadata log, as a quota, and reads it back.
+// metadataBarrier waits until Kafka's broker has applied the metadata changes that its controller has
+// acknowledged. Kafka applies them asynchronously, so without the wait a request could find pawl with a new
+// topic and Kafka without it.
+//
+// The barrier writes the next value of a counter to the metadata log, as a client quota, and polls until
+// the broker returns that value. The log is applied in order, so the broker then has all earlier changes.
 type metadataBarrier struct {
 	clientID string // the client id whose quota holds the counter
 
 	mu     sync.Mutex // held during a write and its read-back; guards client and finished
 	client client
-	// started and finished count the writes. finished is incremented early, but cannot be read before the
-	// write has ended and mu is released. started has its own lock, so that wait can read it during a
-	// write.
+	// started counts the writes that have begun. It has its own lock, so that wait can read it during a
+	// write. finished counts the writes that have ended. advance increments it before the write, but holds
+	// mu until the end, so no other goroutine sees it early.
 	startedMu         sync.Mutex
 	started, finished int
 }

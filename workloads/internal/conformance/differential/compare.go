@@ -10,13 +10,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// This file compares Kafka's response with pawl's, by walking both kmsg structs with reflection. Two kinds
+// of value cannot be compared literally:
+//   - Some values, such as topic ids and member ids, are chosen by each broker for itself. Such a kind of
+//     value is a symbol. Kafka's and pawl's values are paired when they first appear together, and must
+//     correspond from then on (symbols.go).
+//   - The order of an array is mostly arbitrary. Each element therefore gets a key, such as its topic name
+//     or partition number, and is compared with the other broker's element that has the same key.
+
 // keyFields are the fields by which the elements of two arrays are matched. An element's key consists
 // of those of them that it has.
 var keyFields = strings.Fields(`Topic Partition Group GroupID TransactionalID ResourceType ResourceName ResourcePatternType Name Key
 	User Mechanism ApiKey NodeID Feature Principal Host Operation PermissionType Entity Type`)
 
-// symbolKeyFields identify an element that has no other key. They are symbols: values that each broker
-// chooses for itself, and that are compared through their pairing.
+// symbolKeyFields are the symbols that serve as the key of an element that has none of the keyFields.
 var symbolKeyFields = []string{"MemberID", "ProducerID"}
 
 // comparison finds the differences between two responses to one request.
@@ -162,9 +169,9 @@ func (c *comparison) arrays(path string, keys []string, kafka, pawl reflect.Valu
 	}
 }
 
-// elements returns one broker's array elements with their keys. Keys are expressed in Kafka's symbol
-// values. paired maps this broker's symbol values to the other's. translation maps them to Kafka's,
-// and is nil for Kafka's own array.
+// elements returns one broker's array elements with their keys. A key that is a symbol always has Kafka's
+// value, so that the keys of both brokers match. paired tells which of this broker's symbol values have
+// been paired. translation maps them to Kafka's values, and is nil for Kafka's own array.
 func (c *comparison) elements(path string, array reflect.Value, paired, translation map[symbolValue]any) (elements []element) {
 	for i := range array.Len() {
 		e := element{value: array.Index(i)}

@@ -10,6 +10,13 @@ import (
 )
 
 // This suite covers the classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+//
+// A sequence plays all members of one group from a single goroutine. Each step changes the membership
+// (addMember, rejoin or leave) and then completes the rebalance, so that both brokers are stable again
+// before the next step. A JoinGroup or SyncGroup may block until the other members have sent theirs, so
+// those are started without waiting, and their responses are compared afterwards. Between and during
+// rebalances, the sequence probes the group with valid and invalid requests that leave the membership
+// unchanged.
 
 func init() {
 	register(d.Suite{Name: "classic-groups", Weight: 12, Run: runClassicGroup, Rules: classicRules, Fields: map[string]d.Field{

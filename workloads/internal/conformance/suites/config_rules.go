@@ -13,8 +13,10 @@ import (
 
 // configRules returns the known differences of the configuration APIs.
 //
-// The helpers configEntryRules and configAlterRules both start with the rule's name, Kafka's value and
-// pawl's value. An empty value matches any, and d.Absent means that the broker does not list the element.
+// Most rules come from two helpers. configEntryRules accepts a difference in how a setting is described,
+// and configAlterRules a different error code when a setting is changed. Their first three arguments are
+// the rule's name, Kafka's value and pawl's value. An empty value matches any, and d.Absent means that the
+// broker does not list the element. The remaining arguments select the settings.
 func configRules() []d.Rule {
 	const (
 		accepted      = "NONE"

@@ -11,8 +11,12 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This suite covers ConsumerGroupHeartbeat (KIP-848). A member epoch of 0 joins, -1 leaves, and -2
-// leaves temporarily as a static member.
+// This suite covers ConsumerGroupHeartbeat (KIP-848). A sequence plays all members of one group, and at
+// each step picks a member and a request at random. heartbeatRequest builds a valid heartbeat from the
+// member's state, sendUnusual changes one of its fields, and send updates the member from Kafka's response,
+// as a real consumer would.
+//
+// In a heartbeat, the member epoch 0 joins, -1 leaves, and -2 leaves temporarily as a static member.
 
 func init() {
 	register(d.Suite{Name: "consumer-groups", Weight: 10, Run: runConsumerGroup, Rules: consumerRules})
@@ -205,8 +209,8 @@ func (g *consumerGroup) leave(m *consumerMember) {
 	}
 }
 
-// create makes the group with a member that subscribes to nothing, for which both brokers
-// start at epoch 1.
+// create creates an empty group, through a member that joins without topics and leaves at once. Both
+// brokers give such a member epoch 1. A first member with topics would get different epochs from them.
 func (g *consumerGroup) create() {
 	req := d.New[kmsg.ConsumerGroupHeartbeatRequest](g.Sequence)
 	req.Group, req.MemberID, req.RebalanceTimeoutMillis = g.group, "creator", groupTimeoutMillis

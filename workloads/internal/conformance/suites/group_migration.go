@@ -6,8 +6,18 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// earlyDowngrade is a situation in which the brokers leave the classic member with different generations
-// and partitions.
+// This suite tests the online migration of a group between the classic protocol and KIP-848. The group has
+// two members. One (old) uses the classic protocol and stays throughout. The other (modern) uses KIP-848:
+// its join upgrades the group to a consumer group, and its departure downgrades the group again.
+//
+// After old has joined, a sequence repeats this cycle three times:
+//   - modern joins, which upgrades the group.
+//   - Both members send random requests, while the coordinator moves partitions between them.
+//   - modern leaves, which downgrades the group.
+//   - The brokers' views of the classic group are compared, and old rejoins.
+
+// earlyDowngrade is the situation in which modern leaves while partitions are still being moved. Kafka and
+// pawl are then known to leave old with different generations and partitions.
 const earlyDowngrade = "the group became classic before its classic member had reconciled"
 
 func init() {
@@ -17,11 +27,10 @@ func init() {
 	}})
 }
 
-// migrateGroup converts a classic group to the KIP-848 protocol and back, three times, while it has a
-// member. The member old uses the classic protocol and stays throughout. The member modern uses KIP-848:
-// its join upgrades the group, and its departure downgrades it. classic and consumer build the requests of
-// the two protocols for the same group.
+// migrateGroup runs one sequence.
 func migrateGroup(s *d.Sequence) {
+	// Three request builders address the same group. client has the group id, the topics and the requests
+	// that do not depend on the protocol. classic builds the requests of old, and consumer those of modern.
 	client := newGroupClient(s, s.Name("group"))
 	topic := client.topics[0].Name
 	classic := &classicGroup{groupClient: client, protocolType: d.Mostly(s, "consumer", "connect")}
@@ -34,7 +43,7 @@ func migrateGroup(s *d.Sequence) {
 		s.SendUncompared(&kmsg.LeaveGroupRequest{Group: client.group, MemberID: old.id})
 		s.SendUncompared(&kmsg.ConsumerGroupHeartbeatRequest{Group: client.group, MemberID: modern.memberID, MemberEpoch: -1, RebalanceTimeoutMillis: -1})
 	})
-	// rejoin sends old's JoinGroup, and a SyncGroup that assigns it all three partitions.
+	// rejoin sends old's JoinGroup, and a SyncGroup that assigns it all three partitions of the topic.
 	rejoin := func() {
 		req := classic.joinRequest(old)
 		if old.id == "" {
@@ -56,9 +65,10 @@ func migrateGroup(s *d.Sequence) {
 	rejoin()
 	for range 3 {
 		heartbeat()
-		// Send random requests to the mixed group. After only two, it is probably still reconciling.
-		// distort sometimes makes the sender's ids or epoch invalid, and anyRequest sends an offset,
-		// describe or list request.
+		// Run 15 random actions, or sometimes only two, which probably leaves the group reconciling. An
+		// action is a rejoin of old, a heartbeat of modern, a ConsumerGroupDescribe, a classic heartbeat of
+		// old, or an offset, describe or list request of either member (anyRequest). distort sometimes
+		// makes the sender's ids or epoch invalid.
 		for range d.Pick(s, 2, 15, 15, 15) {
 			d.Pick(s, rejoin, heartbeat, client.describeConsumer,
 				func() { client.heartbeat(client.distort(classic.identity(old))) },
@@ -70,6 +80,7 @@ func migrateGroup(s *d.Sequence) {
 		if described.State == "Reconciling" {
 			s.Situation = earlyDowngrade
 		}
+		// Compare the downgraded group, and what old's next heartbeat is told.
 		s.Send(&kmsg.DescribeGroupsRequest{Groups: []string{client.group}})
 		s.Send(&kmsg.HeartbeatRequest{Group: client.group, MemberID: old.id, Generation: classic.generation})
 		s.Situation = ""

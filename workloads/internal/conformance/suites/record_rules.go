@@ -12,7 +12,9 @@ import (
 	d "github.com/pawlbroker/pawl/workloads/internal/conformance/differential"
 )
 
-// This file lists the known differences in the produce, fetch and transaction APIs.
+// This file lists the known differences in the produce, fetch and transaction APIs. Each table of rules is
+// followed by the predicates that its rules use. The reason for a difference is in docs/compatibility.md,
+// under the rule's name. A difference that shows in several fields has several rules with one name.
 
 // Paths of response fields, and an error name, that several rules use.
 const (
@@ -39,7 +41,8 @@ var produceRules = []d.Rule{
 	{Name: "repeated-partition", Field: "DescribeProducers.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: "INVALID_REQUEST"},
 }
 
-// isResend matches a batch that was acknowledged before. The suite marks it with a special timeout.
+// isResend matches a Produce that repeats an acknowledged batch. A rule sees only one request, so the suite
+// signals that history by giving the request a special timeout.
 func isResend(x d.Difference) bool {
 	return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == resendTimeoutMillis
 }
@@ -138,8 +141,9 @@ var transactionRules = []d.Rule{
 	{Name: "abortable-by-version", Field: produceCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(11, 11)},
 	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "TRANSACTION_ABORTABLE", Pawl: "INVALID_TXN_STATE", When: txnVersionIn(0, 3)},
 	{Name: "abortable-by-version", Field: txnCommitCode, Kafka: "INVALID_TXN_STATE", Pawl: "TRANSACTION_ABORTABLE", When: txnVersionIn(4, 4)},
-	// The suite uses this timeout to mark a batch with the expected sequence that follows one whose
-	// sequence was too low.
+	// The suite sets this timeout on a batch that has the expected sequence number, if the producer has
+	// earlier sent the partition a number that was too low. Kafka may remember that one, and reject this
+	// batch.
 	{Name: "unverified-sequence", Field: produceCode, Kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER", Pawl: "NONE", Diverges: true, Rare: true,
 		When: func(x d.Difference) bool {
 			return x.Request.(*kmsg.ProduceRequest).TimeoutMillis == afterRewindTimeoutMillis
