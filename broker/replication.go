@@ -10,8 +10,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// replicationComponent sends the partition table's ISR changes to the controller, and its follower
-// progress to the partition leaders.
+// This file connects the partition table (n.table), which holds the local replicas, to other nodes. The table
+// sends nothing itself. It appends what it wants sent to n.out, and the code here delivers that:
+//   - A leader's proposals to change an ISR go to the active controller.
+//   - A follower's progress, the offset up to which it has synced its log, goes to the partition's leader.
+//   - The partitions to follow go to the fetcher, which sends the Fetch requests. The fetched records go back
+//     to the table.
+//
+// replicationComponent and fetcherComponent implement the component interface (component.go), through which
+// the node gives them their timers and the responses to their requests.
+
+// replicationComponent sends the queued progress when the node wakes, and receives the controller's responses
+// to ISR proposals.
 type replicationComponent struct{ node *Node }
 
 func (rc replicationComponent) nextWake() clock.Instant { return rc.node.cluster.progress.nextWake() }
@@ -29,9 +39,8 @@ func (rc replicationComponent) response(r PeerReply) {
 	n.cluster.pendingISRChanges.Altered(n.table, uint64(r.Call), resp, r.Err, n.moment(), &n.out)
 }
 
-// flushReplication passes the table's replication output to the fetcher, the membership state machine
-// (c.member), the controller and other brokers. It reports whether that may have produced further output, in
-// which case Node.flush drains all components again.
+// flushReplication delivers the replication output in n.out. It reports whether that may have produced
+// further output, in which case Node.flush drains all components again.
 func (n *Node) flushReplication() bool {
 	c, out := &n.cluster, &n.out
 	busy := len(out.AlterISR)+len(out.Follow)+len(out.Progress) > 0
@@ -40,7 +49,8 @@ func (n *Node) flushReplication() bool {
 		c.fetcher.Follow(fetcher.Follow(f), n.env.Clock.Now())
 	}
 	n.queueProgress(out.Progress)
-	// Checks confirm that a leader still leads. Repairs copy damaged ranges of a log between replicas.
+	// A check asks another replica whether it knows of a newer leader, so that this leader can confirm that
+	// it still leads. A repair message asks for or carries the batches that a corrupt log has lost.
 	for _, check := range out.Checks {
 		n.send(check.To, check.Req)
 	}
@@ -48,22 +58,23 @@ func (n *Node) flushReplication() bool {
 		n.send(m.To, m.Req)
 	}
 	out.Follow, out.Progress, out.Checks, out.Repairs = out.Follow[:0], out.Progress[:0], nil, nil
-	// The membership reports corrupt logs to the controller, since they can neither lead nor be in sync.
+	// Damaged lists corrupt logs, which can neither lead nor be in sync. c.member, which registers this
+	// broker and sends its heartbeats, reports them to the controller.
 	if len(out.Damaged) > 0 {
 		busy = true
 		c.member.Damaged(out.Damaged, n.env.Clock.Now(), &c.memberOut)
 		out.Damaged = nil
 	}
-	// Candidacies describe the logs of restarted replicas, which the controller compares to elect a
-	// leader.
+	// A candidacy describes the log of a replica that has restarted. The controller compares the candidacies
+	// of a partition to elect its leader.
 	if out.Candidacies != nil {
 		busy = true
 		c.member.ReportCandidacies(out.Candidacies, n.env.Clock.Now(), &c.memberOut)
 		out.Candidacies = nil
 	}
-	// Ask builds one AlterPartition request for all ISR proposals, and Altered takes its outcome. The request
-	// goes to the active controller, which is the leader of the metadata log. If there is none, the proposals
-	// fail at once.
+	// Send all ISR proposals in one AlterPartition request, which Ask builds, to the active controller. That
+	// is the leader of the metadata log, which c.office runs. If there is none, Altered fails the proposals
+	// at once.
 	if proposals := out.AlterISR; len(proposals) > 0 {
 		out.AlterISR = nil
 		seq, req := c.pendingISRChanges.Ask(n.cfg.ID, c.member.Epoch(), proposals)
@@ -76,12 +87,12 @@ func (n *Node) flushReplication() bool {
 	return busy
 }
 
-// progressQueue holds a follower's synced offsets until the next Wake, which it schedules immediately. A
-// host delivers the results of all appends that shared a sync before that Wake, so each leader gets one
-// message per sync instead of one per partition.
+// progressQueue batches the progress of this broker's followers until the node's next Wake event, which it
+// requests immediately. The event loop delivers the results of all appends that shared a sync before that
+// Wake, so each leader gets one message per sync instead of one per partition.
 type progressQueue struct {
 	pending []partition.ProgressTo
-	epoch   metadata.BrokerEpoch // under which they were queued
+	epoch   metadata.BrokerEpoch // this broker's epoch when the entries of pending were queued
 }
 
 func (q *progressQueue) nextWake() clock.Instant {

@@ -12,8 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file routes each request to the component that serves its API. Package api assigns the routes.
+// This file takes each request through three steps. Node.request checks that the node can serve it now, which
+// depends on the node's phase: recovering, joining, serving, leaving, stopping, closing or stopped, in that
+// order. Node.admit applies quotas and ACLs. Node.dispatch passes it to the component that serves its API,
+// which package api calls its route.
 
+// handlers has the handlers of the route api.Node: those in this package, which may use several components.
 var handlers api.Registry[func(*Node, *Request)]
 
 // handle registers the handler of an API with the route api.Node.
@@ -22,13 +26,13 @@ func handle[R kmsg.Request](h func(*Node, *Request, R)) {
 	handlers.Register(api.KeyOf[R](), func(n *Node, r *Request) { h(n, r, r.Body.(R)) })
 }
 
-// request dispatches a request if the node's phase and the feature level allow it. An API with AnyPhase set
-// is exempt from the checks of the phase.
+// request dispatches a request if the node's phase and the cluster's feature level allow it. An API with
+// AnyPhase set is also served while the node starts and stops.
 func (n *Node) request(r Request) {
 	a, fromClient := api.Lookup(r.Body.Key()), r.Peer == wire.NoPeer
 	switch {
-	// A client's request waits until the node serves, except for a health request to a node that cannot
-	// finish starting (servedBeforeJoin).
+	// A client's request waits in n.deferred until the node serves. The exception (servedBeforeJoin) is a
+	// health request to a node that cannot finish starting because there is no controller.
 	case !a.AnyPhase && fromClient && n.phase < serving && !n.servedBeforeJoin(&r):
 		n.deferred = append(n.deferred, r)
 	// Another node's request is rejected during recovery, and every request once the node is stopping.
@@ -37,8 +41,8 @@ func (n *Node) request(r Request) {
 	// The request's version needs a higher feature level than the cluster has.
 	case fromClient && a.Withheld(r.Body.GetVersion(), n.Image().FeatureLevel()):
 		n.reject(&r) // like any other version that was not advertised
-	// The last two conditions do the work: they admit the request, and then dispatch it.
-	case !n.admit(a, &r): // admit has responded
+	// The request may be served. The last two conditions do that, and their cases handle failure.
+	case !n.admit(a, &r): // admit has already sent the response
 	case !n.dispatch(a.RouteOf(r.Body), &r):
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(&r)
@@ -67,15 +71,16 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 			h(n, r)
 		}
 		return ok
-	// Read-only requests are served from this node's metadata.
+	// Read-only requests are answered from this node's own image of the metadata.
 	case api.Image:
 		resp, ok := n.view(r).Answer(r.Body)
 		if ok {
 			n.reply(r.Caller, resp)
 		}
 		return ok
-	// A client's request is forwarded to the active controller. One from a node, including a forwarded
-	// one, goes to the local controller runtime (office).
+	// A client's request is forwarded to the active controller. A request from another node, including one
+	// that it has forwarded, goes to c.office, which runs the controller while this node leads the metadata
+	// log.
 	case api.Controller:
 		if r.Peer == wire.NoPeer {
 			n.forward(r)

@@ -13,11 +13,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// This file has the first phase of a node's life: it recovers the data directories, restores the
-// metadata log and starts the broker's registration.
+// This file has a node's first phase, recovering, which has three steps:
+//   - openDirs submits a disk job (job.Recover) for each data directory, which reads back its logs.
+//   - Once the last job has finished, recover applies the results and enters the next phase, joining.
+//   - restoreCluster then restores the metadata log and starts the broker's registration with the controller.
+//
+// Directory 0 is DataDir, which holds the metadata log. Directory i is MoreDirs[i-1].
 
-// openDirs sets up the state of each data directory, and submits a recovery job for those that the host can
-// use. Directory 0 is DataDir, which holds the metadata log, and directory i is MoreDirs[i-1].
+// openDirs sets up the state of each data directory, and submits a recovery job for each that the host was
+// able to open. n.awaited lists the directories whose jobs have not finished.
 func (n *Node) openDirs() {
 	cfg := &n.cfg
 	var dirs []*logdir.Dir
@@ -33,9 +37,10 @@ func (n *Node) openDirs() {
 	for i, d := range dirs {
 		if i == 0 || cfg.MoreDirs[i-1].Failure == "" {
 			n.awaited = append(n.awaited, d.Index)
-			// A node with peers may rebuild corrupt logs from their intact records (Salvage), and one
-			// with other voters may replace a corrupt metadata log, because it can fetch what is lost.
-			// The other directories need no metadata log, so a corrupt or missing one is no error there.
+			// Both options let recovery continue past corruption, where other nodes can supply what is lost.
+			// Salvage rebuilds a corrupt partition log from its intact records, and needs peers.
+			// ReplaceCorruptQuorum accepts a corrupt or missing metadata log. That needs other voters, except
+			// in the directories after the first, which hold no metadata log.
 			d.Submit(job.Recover{Now: n.env.Clock.Wall(), Salvage: n.env.Peers != nil, ReplaceCorruptQuorum: i > 0 || cfg.hasOtherVoters()})
 		}
 	}
@@ -67,7 +72,8 @@ func (n *Node) recover() {
 		n.logSalvage(rec, d.Path)
 		n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
 			slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups), d.Attr())
-		// An additional directory that is empty (Missing) has no shutdown to report, and does not count.
+		// An additional directory that is empty (rec.Missing) says nothing about the last shutdown, so it
+		// does not make that shutdown unclean.
 		clean = clean && (rec.Clean || i > 0 && rec.Missing)
 		topics = append(topics, topicsOf(rec)...)
 	}
@@ -84,7 +90,7 @@ var ErrMetadataLogElsewhere = errors.New("the metadata log is in another data di
 // topicsOf returns the topic of each recovered log.
 func topicsOf(rec *storage.Recovered) (topics []metadata.TopicID) {
 	for _, l := range rec.Logs {
-		// MissingLogs is the id of a marker, not of a partition's log.
+		// Recovery may list a placeholder with the id MissingLogs, which belongs to no topic.
 		if l.ID != storage.MissingLogs() {
 			topics = append(topics, l.ID.Topic)
 		}
@@ -114,8 +120,9 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	n.updatePeers()
 	n.startMonitor(clean)
 	n.meters.quorum.Restored(n.Quorum().LastIndex())
-	// Give the membership what the registration reports: the state of the directories, the directory id and
-	// the corrupt logs. Recovered then lets it register.
+	// c.member registers the broker. The registration reports the state of the data directories, the
+	// directory id and the corrupt logs, so reportDirs comes first, and Recovered supplies the rest and lets
+	// it start.
 	n.reportDirs()
 	c.member.Recovered(o.Directory(), damagedLogs(n.dirs.Damaged()), clean, n.env.Clock.Now(), &c.memberOut)
 }

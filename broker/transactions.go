@@ -9,9 +9,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// transactions connects the node's partitions to transaction coordinators. It asks a coordinator whether
-// a partition is part of a producer's transaction (a verification, KIP-890), and it appends the commit
-// and abort markers that coordinators send.
+// transactions is the component that connects the node's partitions to transaction coordinators, in both
+// directions:
+//   - Before a partition accepts a producer's first batch of a transaction, it asks the coordinator whether
+//     the partition belongs to that transaction. This is a verification (KIP-890).
+//   - When a transaction ends, its coordinator sends a commit or abort marker, which is appended to the
+//     partition.
 type transactions struct {
 	node        *Node
 	coordinator transaction.Coordinator  // this node's own transaction coordinator
@@ -33,7 +36,8 @@ func (t *transactions) wake(now clock.Instant) {
 	t.markers.Wake(now)
 }
 
-// response is never called, because the transaction coordinator's runtime makes the calls.
+// response is never called. flush sends its requests through the local transaction coordinator, which
+// receives the responses.
 func (t *transactions) response(PeerReply) {}
 
 // flush sends the verifications that the partition table has requested (n.out.Verify), and reports whether
@@ -52,8 +56,8 @@ func (t *transactions) flush() bool {
 			Done:      func(err error) { n.table.Verified(v.ID, err, n.moment(), &n.out) },
 		})
 	}
-	// Flush addresses each request to the coordinator of its transactional id, which may be on another node.
-	// The local coordinator's runtime only sends it.
+	// Flush addresses each request to the coordinator of its transactional id, which may be on any node. c is
+	// this node's transaction coordinator, and serves here only to send the requests.
 	c := n.cluster.coordinators.byRoute(api.TransactionCoordinator)
 	for _, call := range t.verifier.Flush(n.Image(), n.env.Clock.Now()) {
 		c.Call(call, &c.out)
@@ -71,10 +75,12 @@ func (t *transactions) verify(v transaction.Verification) {
 	}
 }
 
-// appendMarker appends a marker to a partition, and calls done with the outcome. A marker for a coordinator's
-// own topic, such as __consumer_offsets, goes through the coordinator's shard (its state for that partition),
-// which must see exactly the markers that are written. The partition acknowledges a duplicate without writing
-// it again, so a duplicate bypasses the shard.
+// appendMarker appends a marker to a partition, and calls done with the outcome.
+//
+// The partition may belong to a coordinator's own topic, such as __consumer_offsets. That coordinator keeps
+// state for the partition, called a shard, which must see exactly the markers that are written. A new marker
+// is therefore appended through the shard. A duplicate is acknowledged without being written, so it goes
+// straight to the partition, like the markers of all other topics.
 func (t *transactions) appendMarker(p transaction.Partition, marker record.Batch, done func(error)) {
 	cs := &t.node.cluster.coordinators
 	if c := cs.byTopic(p.Topic); c != nil {

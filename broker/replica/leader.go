@@ -10,9 +10,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file has the leader's side of replication: it tracks the progress that followers report, and derives
-// the high watermark from it. ISR changes are proposed to the controller in isr.go. The maximal ISR is the
-// ISR in the metadata plus the followers that a possibly accepted proposal adds (KIP-497).
+// This file has the leader's side of replication. A follower reports its progress, the offset up to which it
+// has synced its log, in a message of its own rather than in its Fetch. The leader keeps the latest report of
+// each follower.
+//
+// The high watermark is the lowest synced offset among the leader and these followers:
+//   - The members of the maximal ISR (KIP-497). That is the ISR in the metadata, plus the followers that a
+//     proposal adds if the controller may have accepted it. A proposal is the leader's request to change the
+//     ISR; see isr.go.
+//   - The followers outside the ISR that keep up with the leader (holdsHW). A follower must reach the high
+//     watermark to join the ISR, and under steady load it never would unless the high watermark waited for
+//     it.
 
 // Node is the state that all replicas on one broker share. The caller owns it and changes
 // it only between calls.
@@ -52,10 +60,10 @@ func (n *Node) broker(id metadata.NodeID) (Broker, bool) {
 	return n.Brokers[i], true
 }
 
-// electionGrace is how long a new leader waits before it removes any follower from the
-// ISR. The former leader may serve reads under its lease for that long. While it is in
-// the ISR nothing can commit without it, and it reports progress only after it has
-// stopped leading, so those reads cannot be stale.
+// electionGrace is how long a new leader waits before it removes any follower from the ISR. The wait keeps
+// the former leader's reads from being stale. That leader may not know of the election yet, and its lease
+// lets it serve reads for up to this long. Nothing new can commit meanwhile, because it is still in the ISR
+// and reports no progress until it has stopped leading.
 const electionGrace = 550 * time.Millisecond
 
 // leaderState is the state of a leader that has followers, in one leader epoch.
@@ -94,9 +102,8 @@ type followerProgress struct {
 	// removedFromISR is true if the controller has removed it from the ISR and it has not
 	// reported since. It may be dead, which the controller learns first.
 	removedFromISR bool
-	// holdsHW is true if the follower keeps up and therefore holds back the high
-	// watermark even while outside the ISR. Under steady load it could otherwise never
-	// reach the high watermark and join.
+	// holdsHW is true if the follower keeps up, so that the high watermark waits for it even while it is
+	// outside the ISR.
 	holdsHW bool
 
 	// epoch is the broker epoch of the follower's last report in this leader epoch, or
@@ -105,8 +112,8 @@ type followerProgress struct {
 	epoch metadata.BrokerEpoch
 	// lost is true if its log is corrupt, so that it counts as having no records.
 	lost bool
-	// durable is the offset up to which its log is synced and matches the leader's, or -1
-	// if unknown. It is at most Replica.visible.
+	// durable is the follower's synced offset: its log is on disk and matches the leader's up to there. It is
+	// -1 if unknown, and at most Replica.visible, the offset below which followers may fetch.
 	durable record.Offset
 	// caughtUpAt is when it last had all of the leader's synced records.
 	caughtUpAt clock.Instant
@@ -126,8 +133,8 @@ const (
 	longAgo       clock.Instant        = -1 << 62 // caughtUpAt of a follower that has not caught up yet
 )
 
-// updateLeaderState applies a new partition state on the leader. It rebuilds the list of followers from the
-// assignment, and keeps the progress of those that were already in it.
+// updateLeaderState applies t, the partition's new state in the metadata, on the leader. It rebuilds the list
+// of followers from the assignment, and keeps the progress of those that were already in it.
 func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Out) {
 	if r.leaderState == nil {
 		r.leaderState = newLeaderState(now)
@@ -147,8 +154,8 @@ func (r *Replica) updateLeaderState(t *Term, n *Node, now clock.Instant, out *Ou
 		if member && !f.inSync && f.durable < 0 {
 			f.caughtUpAt = now // allow MaxLag for its first report
 		}
-		// f.inSync still has the previous state here, so this detects a removal. The mark stays until the
-		// follower reports or is back in the ISR.
+		// f.inSync still has the previous state here, so this detects a removal. removedFromISR stays set
+		// until the follower reports or is back in the ISR.
 		f.removedFromISR = !member && (f.removedFromISR || f.inSync)
 		f.inSync, f.inELR, f.proposedAdd = member, slices.Contains(t.ELR, id), false
 		f.holdsHW = f.holdsHW && !f.removedFromISR && n.active(id, f.epoch)
@@ -206,13 +213,12 @@ func (ls *leaderState) follower(id metadata.NodeID) (*followerProgress, bool) {
 	return nil, false
 }
 
-// highWatermark returns the offset below which records are committed: the lowest synced offset among the
-// leader, the maximal ISR and the followers that are about to join. The arguments are the leader's synced
-// offset and current high watermark. The result may be lower than the latter, even -1, in which case the
-// caller ignores it.
+// highWatermark computes the new high watermark from the leader's synced offset, the current high watermark
+// and the followers' reports. The result may be below the current one, or -1 if a follower has not reported,
+// and the caller then ignores it.
 //
-// It does not advance while the ISR is below the minimum, because an eligible leader replica must have all
-// committed records (KIP-966).
+// The high watermark does not advance while the ISR is below the minimum, because an eligible leader replica
+// must have all committed records (KIP-966).
 func (ls *leaderState) highWatermark(synced, highWatermark record.Offset) record.Offset {
 	if ls.isrSize < ls.minISR {
 		return highWatermark

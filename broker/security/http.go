@@ -1,7 +1,8 @@
 package security
 
-// Authentication of HTTP clients with the credentials of the Kafka listeners. A listener's gate (package
-// gate) decides whether a verified principal may log in.
+// This file authenticates the clients of the node's HTTP server. That server has no users of its own. It
+// accepts the passwords, tokens and certificates that would log a client in to one of the node's Kafka
+// listeners.
 
 import (
 	"crypto/tls"
@@ -23,13 +24,13 @@ func (n *Node) httpListeners() []*Listener {
 
 func (n *Node) dedicatedController() bool { return n.options.Controller || len(n.Listeners) == 0 }
 
-// HTTPLogins reports which credentials can identify an HTTP client: the passwords or tokens of a SASL
-// listener, and over TLS a client certificate.
+// HTTPLogins reports which credentials can identify an HTTP client. sasl is true if some listener uses SASL,
+// so that its passwords or tokens can.
 //
-// A certificate counts only if the HTTP server's ssl.client.auth asks for one. SASL listeners ignore the
-// global form of that setting, so it must not let a certificate replace their credentials. If there is a SASL
-// listener, a certificate therefore counts only if an SSL listener accepts certificates too, or if the
-// setting has the listener.name.http prefix.
+// certificate is true if a client certificate can, which requires that ssl.client.auth asks for one. If some
+// listener uses SASL, the global form of that setting is not enough: SASL listeners ignore it, so a
+// certificate would grant over HTTP what it grants on no listener. It then also takes an SSL listener that
+// accepts certificates, or listener.name.http.ssl.client.auth.
 func (n *Node) HTTPLogins() (sasl, certificate bool) {
 	const key = "ssl.client.auth"
 	props, listeners := n.options.Properties, n.httpListeners()
@@ -62,11 +63,14 @@ func (n *Node) CheckToken(token string) (Identity, error) {
 	})
 }
 
-// loginHTTP calls verify with each SASL mechanism of the listeners that do not also require a certificate,
-// and returns the first identity that is verified and admitted. If there is none, the error is
-// gate.ErrUnavailable if a mechanism could not decide, the gate's reason if it rejected a valid credential,
-// and otherwise ErrCredentials. If a failure named an existing user, ClaimedPrincipal returns it from the
-// error.
+// loginHTTP calls verify with the verifier of each SASL mechanism, and returns the first identity that is
+// verified and admitted. It skips listeners that also require a certificate, where a password or token alone
+// does not suffice. If no attempt succeeds, the error is the first of these that applies:
+//   - gate.ErrUnavailable, if a mechanism could not check the credential at present;
+//   - the gate's error, if the credential was valid but not admitted;
+//   - ErrCredentials.
+//
+// If an attempt named an existing user, ClaimedPrincipal returns that user from the error.
 func (n *Node) loginHTTP(verify func(verifier) (Identity, error)) (Identity, error) {
 	failure, claimed := ErrCredentials, ""
 	for _, l := range n.httpListeners() {
@@ -102,10 +106,10 @@ func (n *Node) AdmitCertificate(principal string) error {
 	return err
 }
 
-// admitHTTP decides whether a verified identity may log in over HTTP. The client listeners all have the same
-// gate, so it applies that of the first. A dedicated controller cannot tell what the brokers' listeners
-// require, so it applies that of its peer listener. An identity that is valid only for a node (NotClient) is
-// rejected.
+// admitHTTP decides whether a verified identity may log in over HTTP, by the rules of one listener. All
+// client listeners have the same rules, so it uses the first. A dedicated controller uses its peer listener,
+// because it does not know what the brokers' client listeners require. An HTTP client is never a node, so an
+// identity that only a node may use (NotClient) is rejected.
 func (n *Node) admitHTTP(verified Identity) (Identity, error) {
 	listener := n.Peer.Listener
 	if !n.dedicatedController() {

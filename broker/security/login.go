@@ -8,23 +8,32 @@ import (
 	"github.com/pawlbroker/pawl/broker/gate"
 )
 
+// This file has what all logins share. A verifier checks a credential and returns an Identity. Listener.admit
+// then asks the listener's gate whether that identity may log in, and adds the gate's restrictions to it.
+// Listener.Begin runs both steps for SASL.
+
 // ErrCredentials is the error for a wrong password and an unknown user alike.
 var ErrCredentials = errors.New("invalid credentials")
 
 // Identity is an authenticated user.
+//
+// Nodes must log in to each other before they can read the metadata log, which holds the SCRAM credentials. A
+// node therefore also accepts two kinds of login that are too weak for a client. The verifier marks them with
+// stale and nodePassword, from which the gate derives NotClient and Provisional.
 type Identity struct {
 	Principal string    // such as "User:alice"
 	Expires   time.Time // zero for never
-	// NotClient, if set, restricts the identity to connections between nodes. It is the error that a client
-	// gets.
+	// NotClient is nil if a client may use the identity. Otherwise only a node may, and a client's connection
+	// is rejected with this error.
 	NotClient error
-	// Provisional is set if a node was admitted by a credential that may be out of date. Unlike other
-	// nodes, it must log in again at Expires.
+	// Provisional makes a node log in again at Expires, because its password may have been changed. Without
+	// it, a node's connection stays open past Expires.
 	Provisional bool
 
-	// stale means that the credential was checked before the node had caught up with the metadata log.
-	// nodePassword means that only a password in the node's own JAAS entry vouches for the login.
-	stale, nodePassword bool // see gate.Login
+	// stale means that the password was checked before this node had caught up with the metadata log, so the
+	// stored credential may be out of date. nodePassword means that the password is one of those in this
+	// node's own JAAS entry, and is not known to be the user's current one.
+	stale, nodePassword bool
 }
 
 // identify returns the identity of an authenticated user. As in Kafka, it rejects an authorization id that
@@ -49,7 +58,8 @@ type passwordVerifier interface {
 	verifyPassword(user, password string) (Identity, error)
 }
 
-// loginError is the failed login of a principal that exists.
+// loginError is the error of a failed login together with the principal that the client claimed to be, which
+// the audit log reports.
 type loginError struct {
 	principal string
 	error
@@ -57,8 +67,8 @@ type loginError struct {
 
 func (e *loginError) Unwrap() error { return e.error }
 
-// failedLogin returns err, with the user's principal attached for ClaimedPrincipal if the user exists. Any
-// other name may be a password that was typed into the wrong field, and must not be logged.
+// failedLogin returns err as a loginError if the user exists, and otherwise unchanged. A name that is not a
+// user's may be a password that was typed into the wrong field, so it must not reach the log.
 func failedLogin(user string, exists bool, err error) error {
 	if !exists {
 		return err
@@ -74,12 +84,13 @@ func ClaimedPrincipal(err error) string {
 	return ""
 }
 
-// admit has the listener's gate decide whether a verified identity may log in, and for how long. Every
-// login on every port ends here. limit bounds the session unless it is zero.
+// admit asks the listener's gate whether a verified identity may log in. It returns the identity with
+// NotClient, Provisional and Expires as the gate has decided them. Every login on every port ends here. limit
+// is the longest session to grant, or zero for no limit.
 func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 	now, login := time.Now(), gate.Login{Principal: id.Principal, Stale: id.stale, NodePassword: id.nodePassword}
 	if !id.Expires.IsZero() {
-		// A lifetime of zero would mean never, so a credential that has just expired gets the shortest one.
+		// The gate takes a zero lifetime as unlimited, so a credential that has just expired gets 1 ns.
 		login.Lifetime = max(id.Expires.Sub(now), time.Nanosecond)
 	}
 	session, err := l.gate.Admit(login, limit)
@@ -92,10 +103,12 @@ func (l *Listener) admit(id Identity, limit time.Duration) (Identity, error) {
 	return id, nil
 }
 
-// Begin starts an authentication by mechanism, which must be one of l.Mechanisms. previous is the
-// connection's principal in a re-authentication, and otherwise empty. The identity expires when the session
-// does. A failure returns only after connection.failed.authentication.delay.ms, counted from the arrival of
-// the message, so that the time does not reveal its cause.
+// Begin starts a SASL authentication by mechanism, which must be one of l.Mechanisms. In a re-authentication,
+// previous is the connection's principal, and the exchange fails for any other. Otherwise previous is empty.
+//
+// The identity that the exchange returns has been admitted, and its Expires is the end of the session. A
+// failure is returned only once connection.failed.authentication.delay.ms has passed since the message
+// arrived, so that the response time does not reveal the cause.
 func (l *Listener) Begin(mechanism, previous string) Exchange {
 	exchange, s := l.verifiers[mechanism].begin(), l.settings.withMechanism(mechanism)
 	return func(message []byte) ([]byte, Identity, error) {

@@ -1,8 +1,14 @@
-// Package security turns Kafka's security settings into TLS and SASL, for listeners,
-// connections between nodes and clients.
-//
-// It holds a node's keys and passwords, and runs on the goroutines of connections. The
+// Package security turns Kafka's security settings into TLS and SASL, for listeners, connections between
+// nodes and clients. It holds a node's keys and passwords, and runs on the goroutines of connections. The
 // broker core sees only the resulting principals.
+//
+// Kafka has a controller listener and an inter-broker listener. A pawl node has one listener for both, the
+// peer listener, which takes the settings of the more secure of the two. With PLAIN or SCRAM, a node logs in
+// to the peer listeners of the others with the user name and password in its own JAAS entry.
+//
+// A login has two steps. First its credential is verified: a certificate by TLS, or a password or token by
+// the verifier of its SASL mechanism. Then the listener's gate (package gate) decides whether to admit the
+// verified principal, whether as a client or only as a node, and for how long.
 package security
 
 import (
@@ -70,19 +76,19 @@ func New(o Options) (*Node, error) {
 		}
 		n.Listeners = append(n.Listeners, l)
 	}
-	// The peer listener does the work of both, and takes the settings of the more secure one, name.
+	// name is whichever of the two listeners gives its settings to the peer listener.
 	name, mechanismKey := peerListenerOf(controller, interBroker, inUse)
 	if n.Peer, err = newPeer(settings{props: o.Properties, listener: name}, inUse[name], mechanismKey, o); err != nil {
 		return nil, err
 	}
-	// If that is the inter-broker listener and the controller listener is explicitly PLAINTEXT, dedicated
-	// controllers may have to be reached in plaintext.
+	// If the peer listener has the inter-broker listener's settings while the controller listener is
+	// explicitly PLAINTEXT, dedicated controllers may accept only plaintext.
 	declared, _ := o.Properties.Protocol(controller)
 	if err := n.Peer.configurePlaintextControllers(s, name != controller && declared == Plaintext, o); err != nil {
 		return nil, err
 	}
-	// A cluster that authenticates clients and enforces ACLs must not get a plaintext peer listener by
-	// default.
+	// The peer listener bypasses ACLs. If clients authenticate and ACLs are enforced, it may be plaintext
+	// only because the configuration says so, and not by default.
 	if _, explicit := o.Properties.Protocol(name); !explicit && o.Clustered && n.Authenticates() && s.get("authorizer.class.name") != "" {
 		return nil, s.errorf("listener.security.protocol.map", "an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", name)
 	}
@@ -111,10 +117,11 @@ func protocolsInUse(s settings, clients []string, controller, interBroker string
 	}
 	for i, name := range slices.Concat(clients, []string{interBroker, controller}) {
 		protocol, ok := s.props.Protocol(name)
-		// A client listener must have a protocol. The inter-broker and controller listeners default to
-		// PLAINTEXT, unless an earlier listener in this loop is secure: a misspelled name must not leave the
-		// peer listener open. A controller listener that no setting names (implicit) cannot be misspelled,
-		// and always gets the default.
+		// ok is false if the listener has no protocol. That is always an error for a client listener. The
+		// inter-broker and controller listeners default to PLAINTEXT, but not once an earlier listener in
+		// this loop is secure, because a misspelled name would then leave the peer listener open. A
+		// controller listener that no setting names (implicit) cannot be misspelled, so it always gets the
+		// default.
 		implicit := name == controller && s.get("controller.listener.names") == ""
 		if !ok && (i < len(clients) || secure && !implicit) {
 			return nil, s.errorf(mapKey, "listener %s has no protocol", name)

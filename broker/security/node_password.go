@@ -1,6 +1,8 @@
 package security
 
-// The password with which nodes authenticate to each other, and its rotation without downtime.
+// This file has the password with which nodes log in to each other. It can be rotated without downtime: while
+// the JAAS entries have the old password as previous_password besides the new one, a node accepts either, and
+// tries the other after a failed login.
 
 import (
 	"context"
@@ -37,8 +39,7 @@ func (l nodeLogin) passwordsOf(user string) []string {
 	return l.passwords
 }
 
-// nodeCredentials logs in to other nodes. During a rotation each of them accepts the current
-// password or the previous one, so a failure makes the next connection use the other.
+// nodeCredentials logs in to other nodes, and remembers which password to try next on each.
 type nodeCredentials struct {
 	login      nodeLogin
 	mechanisms []sasl.Mechanism // one for each of login.passwords, or a single one for OAUTHBEARER
@@ -121,7 +122,8 @@ const (
 )
 
 // PasswordState compares the password with which this node connects to the SCRAM credential that the metadata
-// log has for the same user.
+// log has for the same user. The result is PasswordCurrent if they match, and PasswordOutdated if they
+// differ.
 func (p *Peer) PasswordState() PasswordState {
 	if p.credentials == nil {
 		return PasswordNotStored

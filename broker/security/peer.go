@@ -23,6 +23,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/gate"
 )
 
+// This file secures the connections between nodes. newPeer configures the peer listener, and Peer.Connect
+// opens a connection to that of another node. All nodes are assumed to have the same settings, so a node can
+// check its own certificate as the others will.
+//
+// Authenticating does not make the other side a node. Its principal must also be in gate.Nodes, which has
+// pawl.peer.principals and this node's own principal: that of its SASL user or, without SASL, of its
+// certificate.
+
 // Peer is the security of the connections between nodes, in both directions.
 type Peer struct {
 	Listener *Listener // for inbound connections; outbound ones use the same settings
@@ -55,8 +63,8 @@ func peerListenerOf(controller, interBroker string, inUse map[string]Protocol) (
 func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *Peer, err error) {
 	l, mode := newListener(s, protocol), strings.ToLower(s.get("pawl.peer.security.mode"))
 	p = &Peer{Listener: l, dialPlaintext: mode == "accept"}
-	// The gate decides which verified principals may log in. Nodes are those that may act as nodes. Others
-	// are admitted, as clients, only if ACLs deny by default.
+	// A principal that is not in Nodes may log in here as a client, but only if ACLs deny by default and so
+	// limit what it can do.
 	l.gate = gate.Gate{NodesOnly: !o.DeniesByDefault && protocol != Plaintext, Nodes: splitList(s.get("pawl.peer.principals"), ";"), SuperUsers: o.SuperUsers}
 	if l.AllowPlaintext = mode != "require"; protocol != Plaintext {
 		l.CheckPeer = l.gate.CheckNode
@@ -84,9 +92,9 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 	return p, err
 }
 
-// useTLS configures TLS between nodes. It checks the node's certificate, now and on every reload, as its
-// peers would. Without SASL, peers must present a certificate, and the principal of the node's own
-// certificate counts as a node's.
+// useTLS configures TLS between nodes. It checks the node's certificate, now and on every reload, so that the
+// node never uses one that its peers would reject. Without SASL, the certificate is what identifies a node,
+// so every peer must present one.
 func (p *Peer) useTLS(o Options) (err error) {
 	l, clientAuth := p.Listener, "required"
 	if l.Protocol.SASL() || !o.Clustered {
@@ -154,12 +162,13 @@ func (p *Peer) checkKeyPair(pair *tls.Certificate) error {
 	return nil
 }
 
-// useSASL configures SASL between nodes. The node's own user counts as a node's principal.
+// useSASL configures SASL between nodes, with the mechanism that the setting mechanismKey names.
 func (p *Peer) useSASL(mechanismKey string, o Options) (err error) {
 	s := p.Listener.settings
 	name := strings.ToUpper(s.get(mechanismKey))
-	// A single node never connects to a peer, so it needs no credentials. It still reports a mechanism that
-	// is unknown, or that is missing for a listener other than a client listener.
+	// A single node never connects to a peer, so it needs no credentials and returns here. It goes on only to
+	// report a mistake: an unknown mechanism, or no mechanism although the settings are not those of a client
+	// listener.
 	if !o.Clustered && (slices.Contains(mechanisms, name) || name == "" && slices.Contains(o.Listeners, s.listener)) {
 		return nil
 	}

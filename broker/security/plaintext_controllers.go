@@ -9,6 +9,14 @@ import (
 	"strings"
 )
 
+// This file supports a Kafka configuration with mixed listeners: a secure inter-broker listener and a
+// PLAINTEXT controller listener. In pawl, the peer listener of a broker is then secure, and that of a
+// dedicated controller is plaintext. A broker must therefore exempt dedicated controllers from TLS and SASL,
+// but not controllers that are brokers too.
+//
+// The broker's configuration does not say which kind of controller it has. It cannot ask them, because an
+// unauthenticated response could be forged. The operator states it with pawl.peer.plaintext.controllers.
+
 const (
 	plaintextControllersKey = "pawl.peer.plaintext.controllers"
 	plaintextSourcesKey     = "pawl.peer.plaintext.sources"
@@ -16,13 +24,8 @@ const (
 	plaintextRisk = "any process at a controller's address, and anyone who can reach a controller or change its traffic, has full access to the cluster"
 )
 
-// configurePlaintextControllers applies pawl.peer.plaintext.controllers. mixed means that the
-// inter-broker listener is secure and the controller listener is PLAINTEXT.
-//
-// Kafka lets a broker with a secure inter-broker listener use a PLAINTEXT controller listener.
-// In pawl, dedicated controllers then speak plaintext, and controllers that are brokers too
-// speak the secure protocol. The broker's configuration does not say which kind it has, and
-// an unauthenticated response could be forged, so the operator must state it.
+// configurePlaintextControllers validates and applies pawl.peer.plaintext.controllers. mixed is whether the
+// configuration has mixed listeners.
 func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) error {
 	choice := strings.ToLower(strings.TrimSpace(s.props[plaintextControllersKey]))
 	// The setting applies only to a node that is just a broker and has mixed listeners. There it is required,

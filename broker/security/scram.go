@@ -16,6 +16,16 @@ import (
 	"github.com/pawlbroker/pawl/broker/gate"
 )
 
+// This file verifies SCRAM logins. A login is checked against up to three kinds of credential:
+//   - The stored credential is the user's entry in the metadata log.
+//   - A decoy takes its place if there is none. No password matches a decoy, but the exchange looks the same
+//     as with a wrong password, so it does not reveal which users exist.
+//   - On the peer listener, the user as whom nodes log in may also use the node's own passwords, those in its
+//     JAAS entry. Nodes need them because they must connect before they can read the metadata log.
+//
+// SCRAM sends the client one salt, so the node's own passwords are hashed with the salt of the stored
+// credential or the decoy.
+
 const (
 	scramIterations = 4096
 	scramSaltBytes  = 24
@@ -44,9 +54,8 @@ type scramVerifier struct {
 	hash      scram.HashGeneratorFcn
 	store     SCRAMStore
 	caughtUp  func() bool // reports whether store is up to date; nil means always
-	// node is set on the peer listener. It is the nodes' user, with the passwords in this node's JAAS entry:
-	// the current one and, during a rotation, the previous one. They are accepted besides the stored
-	// credential, because nodes must connect before they can read the metadata log.
+	// node has the nodes' user and this node's own passwords: the current one and, during a rotation, the
+	// previous one. It is zero except on the peer listener.
 	node nodeLogin
 
 	mu      sync.Mutex
@@ -74,8 +83,8 @@ func (v *scramVerifier) derive(password string, salt []byte, iterations int) (SC
 	return SCRAMCredential{salt, stored.Sum(nil), key("Server Key"), iterations}, err
 }
 
-// decoy invents a credential for an unknown user, with a stable salt and no keys. The exchange then looks
-// the same as with a wrong password, and does not reveal which users exist.
+// decoy invents a credential for an unknown user. It has no keys, and the same salt at every attempt, as a
+// real one would.
 func (v *scramVerifier) decoy(user string) SCRAMCredential {
 	secret, like := v.store.Decoy(v.mechanism)
 	salt := sha3.SumSHAKE256(slices.Concat(secret, []byte(v.mechanism+user)), cmp.Or(len(like.Salt), scramSaltBytes))
@@ -105,8 +114,9 @@ func (v *scramVerifier) nodeCredentials(like SCRAMCredential) []SCRAMCredential 
 	return v.derived
 }
 
-// scramUser is a snapshot of the credentials that a user may log in with. stale means that the node had not
-// caught up with the metadata log, so the stored one may be out of date.
+// scramUser is a snapshot of the credentials that a user may log in with. exists is false if there is only a
+// decoy. stale means that the node had not caught up with the metadata log, so the stored credential may be
+// out of date.
 type scramUser struct {
 	name          string
 	exists, stale bool
@@ -149,8 +159,8 @@ func (u *scramUser) identify(authorizationID string, matches func(i int) bool) (
 		return Identity{}, failedLogin(u.name, u.exists, err)
 	}
 	id, err := identify(u.name, authorizationID)
-	// nodePassword restricts the login to a node. It is set if one of the node's passwords matched, and no
-	// stored credential that is known to be current did.
+	// A login with one of the node's own passwords is valid only for a node (nodePassword), unless the stored
+	// credential matches too and is known to be current.
 	id.stale, id.nodePassword = u.stale, own && (u.stale || !stored)
 	return id, err
 }
@@ -187,7 +197,8 @@ func (v *scramVerifier) begin() Exchange {
 	return func(message []byte) (challenge []byte, id Identity, err error) {
 		var response string
 		if conversations == nil {
-			// user is empty until the first call of open, which thereby raises the loop's bound.
+			// This is the client-first message. The user's credentials are unknown until open(0) has parsed
+			// it, so the loop's bound starts at 1 and then rises to their number.
 			for i := 0; i < max(len(user.credentials), 1); i++ {
 				if response, err = open(i, string(message)); err != nil {
 					return nil, id, ErrCredentials // the library's errors quote the message
@@ -195,7 +206,7 @@ func (v *scramVerifier) begin() Exchange {
 			}
 			return []byte(response), id, nil
 		}
-		// The response is the server-final message of a conversation that accepts the proof.
+		// This is the client-final message. The response comes from a conversation that accepts its proof.
 		id, err = user.identify(conversations[0].AuthzID(), func(i int) bool {
 			final, err := conversations[i].Step(string(message))
 			if err != nil || !conversations[i].Valid() {

@@ -66,24 +66,24 @@ type Stats struct {
 	Evictions  int64
 }
 
-// Cache holds the fetch sessions of one node. A follower's session is privileged, and a consumer's is not.
+// Cache holds the fetch sessions of one node.
 //
-// If the cache is full, a new session may evict a session that
-//   - has been idle for EvictAfter; or
-//   - is unprivileged, if the new one is privileged; or
-//   - has fewer partitions and was older than EvictAfter at its last use, unless it is
-//     privileged and the new one is not.
+// When the cache is full, a new session may evict another under one of Kafka's three rules:
+//   - The other has been idle for EvictAfter.
+//   - The other is a consumer's, and the new one is a follower's. Followers' sessions are called privileged.
+//   - The other has fewer partitions, and was older than EvictAfter at its last use. A consumer's session
+//     never evicts a follower's under this rule.
 //
 // If no session can be evicted, the fetch is served without a session.
 //
-// Invariants: weight is the sum of the sessions' peakWeight. Every session is in lru, ordered by last use.
-// byAny and byPeers have the candidates for the last two rules, ordered by rank: unprivileged sessions
-// first, and then by size.
+// The first rule takes its victim from lru. The others take it from byPeers if the new session is a
+// follower's, and otherwise from byAny. Both trees are ordered by rank: consumers' sessions first, and then
+// by size.
 type Cache struct {
 	cfg      Config
 	rng      *rand.Rand
 	sessions map[int32]*Session
-	weight   int
+	weight   int                     // the sum of the sessions' peakWeight
 	lru      list.List[Session]      // least recently used first
 	byAny    *btree.BTreeG[*Session] // sessions that any session may evict
 	byPeers  *btree.BTreeG[*Session] // sessions that privileged sessions may evict
@@ -120,8 +120,8 @@ func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.In
 		c.end(s, out)
 	}
 	s := &Session{peer: peer, full: true, byID: req.Version >= topicIDs, isolation: req.IsolationLevel, rack: req.Rack}
-	// The session is temporary if the fetcher wants none, or if admit cannot make room for it by evicting
-	// others.
+	// The session stays temporary if the fetcher wants none (finalEpoch), or if admit cannot make room for it
+	// in the cache.
 	if req.SessionEpoch == finalEpoch || !c.admit(req, peer, now, out) {
 		s.fill(req)
 		return s, nil
@@ -206,8 +206,9 @@ func (c *Cache) next(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Ins
 		return s, nil
 	}
 	c.use(s, now)
-	// If the session has grown beyond the cache's capacity, evict others, or else close it. With id 0 the
-	// rank is just below the session's own, so the session cannot evict itself.
+	// The request may have added partitions. While the cache is too heavy, evict other sessions, and close
+	// this one if there is none to evict. The rank passed to evict has id 0, which puts it just below this
+	// session's own, so the session cannot evict itself by rank.
 	for c.weight > c.cfg.Weight {
 		if !c.evict(rank{peer != noPeer, s.size, 0}, now, out) {
 			c.end(s, out)

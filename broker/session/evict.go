@@ -9,6 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file implements the eviction rules that are listed on Cache. A session that has been idle for
+// EvictAfter is evicted first. Otherwise the victim is the lowest ranked session in one of two trees of
+// candidates:
+//   - Cache.byAny has those that any session may evict: the sessions that were older than EvictAfter at their
+//     last use.
+//   - Cache.byPeers has those that a follower's session may evict: the same ones, and all consumers'
+//     sessions.
+
 // rank orders sessions for eviction, lowest first: consumers' sessions before followers', and then smaller
 // ones before larger ones.
 type rank struct {
@@ -70,9 +78,8 @@ func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
 	return true
 }
 
-// use records a use of the session and updates its position in the eviction order. A session becomes a
-// candidate for eviction by any other (byAny) once it is older than EvictAfter. It is a candidate for
-// eviction by a follower's session (byPeers) from then on too, or from the start if it is a consumer's.
+// use records a use of the session: it moves it to the end of the LRU list, updates its rank, and adds it to
+// the trees for which it now qualifies.
 func (c *Cache) use(s *Session, now clock.Instant) {
 	c.lru.MoveToBack(&s.lruLink)
 	s.used = now

@@ -1,14 +1,16 @@
-// Package session caches the incremental fetch sessions of consumers and
-// followers. After the first full request, requests and responses list only the
-// partitions that changed.
+// Package session caches the incremental fetch sessions of consumers and followers, both of which it calls
+// fetchers. After the first full request, requests and responses list only the partitions that changed.
 //
-// A fetch costs O(changed partitions), where Kafka's costs O(partitions). Each
-// Session has a ready queue. An Entry joins it when its fetch parameters change
-// or when its partition signals a change through a Watch. The queue also
-// provides fairness: an entry that returned records moves to the back.
+// A fetch costs O(changed partitions), where Kafka's costs O(partitions). A Session has an Entry for each of
+// its partitions, and a response examines only the entries that are ready, which means that they may have
+// changed. An entry becomes ready when its fetch parameters change, or when its partition signals a change
+// through a Watch. It becomes settled again once the fetcher is up to date with it. The ready entries form a
+// queue, and one that returned records moves to the back, so that no partition starves.
 //
-// A sessionless fetch uses a temporary, uncached Session, so that all fetches
-// wait for data in the same way.
+// A sessionless fetch uses a temporary, uncached Session, so that all fetches wait for data in the same way.
+//
+// The cache limits both the number of sessions and their weight. Weight is an estimate of memory in which one
+// partition counts as 1.
 //
 // Sources: KIP-227 (sessions), KIP-516 (topic ids).
 package session
@@ -84,9 +86,9 @@ func (s *Session) Full() bool { return s.full }
 // Wait records whether the session's current fetch is delayed.
 func (s *Session) Wait(delayed bool) { s.delayed = delayed }
 
-// Ready iterates over the entries that may have changed, in the order in which they are served. The caller
-// may call Settle and Tell on the current entry. Tell may move it to the back of the queue, so the iteration
-// stops at the entry that was last when it began.
+// Ready iterates over the ready entries, in the order in which they are served. The caller may call Settle on
+// the current entry, or Entry.Tell to record that the response includes it. Tell may move the entry to the
+// back of the queue, so the iteration stops at the entry that was last when it began.
 func (s *Session) Ready() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		last := s.ready.Back()

@@ -22,6 +22,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file does the I/O for the monitor, the part of the deterministic node that evaluates the cluster's
+// health at intervals. Data flows in both directions:
+//   - The node passes each evaluation to publish. It goes from there to the senders, which deliver alerts,
+//     and to the history, which stores it on disk. Each has its own goroutine, so none can block the event
+//     loop or another.
+//   - The monitor gets a health.HostReport with what the node cannot observe itself: connections,
+//     certificates, failures of the senders and the history, and the notifications that the webhook has
+//     accepted.
+
 const (
 	// maxUnsaved is how many evaluations may wait for a slow disk before history is dropped.
 	maxUnsaved = 64
@@ -31,9 +40,7 @@ const (
 	maxAlertmanagers   = 8
 )
 
-// monitorHost does the I/O of the node's monitor, which evaluates the cluster's health at intervals. It
-// stores the history and delivers alerts, neither of which can block the event loop or the other. In return
-// it sends the monitor a health.HostReport, with what only the host can observe.
+// monitorHost holds the senders, the history and the latest evaluation.
 type monitorHost struct {
 	node    metadata.NodeID
 	log     *slog.Logger
@@ -120,9 +127,9 @@ func (m *monitorHost) publish(out *health.Output, forecasts []predict.Forecast) 
 	}
 }
 
-// run runs the alert senders, and saves each evaluation and then updates the host's report, until ctx ends.
-// That must be after the last publish. post passes events to the node, and inspect returns the parts of a
-// report that other components know.
+// run starts the senders, and then saves each evaluation to the history and updates the HostReport. It ends
+// with ctx. It closes m.unsaved then, so publish must not be called once ctx has ended. post passes events to
+// the node, and inspect returns the connections and certificates for the report.
 func (m *monitorHost) run(ctx context.Context, post func(...broker.Event), inspect func() health.HostReport) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
@@ -178,8 +185,8 @@ func (m *monitorHost) failures(historyErr error) (problems []health.Problem) {
 	return problems
 }
 
-// post applies change to the host's report and, if that alters it, sends it to the node as an event, so
-// that the flight recorder sees it.
+// post applies change to the HostReport, and sends the report to the node if it differs from the previous
+// one. It is sent as an event, so that a recording of the node's events includes it.
 func (m *monitorHost) post(post func(...broker.Event), change func(*health.HostReport)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

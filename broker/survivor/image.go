@@ -10,16 +10,23 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The survivor is the node from whose directory the quorum is rebuilt. The lost voters may have issued
-// epochs and producer ids that it never saw, and that clients and other nodes still hold, so every such
-// counter skips ahead.
+// This file builds the metadata image with which a recovered quorum starts. It is based on that of the
+// survivor, the node from whose directory the quorum is rebuilt.
 //
-// A generation numbers a recovery, and is derived from the wall clock. Each counter also reaches at least a
-// multiple of it, so that a second recovery from another survivor does not repeat the numbers of the first.
+// The survivor's image may be out of date. The lost voters may have issued leader epochs, partition epochs,
+// broker epochs and producer ids that it never saw, and that clients and other nodes still hold. To avoid
+// issuing them again, skip advances each of these counters by a large gap.
+//
+// The gap alone would let two recoveries from different survivors arrive at the same numbers. Each recovery
+// therefore has a generation, a number that grows with the wall clock, and every counter also advances at
+// least to a multiple of that.
+
 const (
-	// counterGap is more leader changes than a partition can be expected to have had.
+	// counterGap is the gap for the 32-bit epochs of a partition. It is more leader changes than a partition
+	// can be expected to have had.
 	counterGap = 1 << 20
-	// The counters of 64 bits skip further, by these factors.
+	// Broker epochs and producer ids have 64 bits, so their gaps and generations are multiplied by these
+	// factors.
 	brokerEpochScale = 1 << 8
 	producerIDScale  = 1 << 20
 

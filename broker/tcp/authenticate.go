@@ -19,10 +19,16 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file connects package security, which runs TLS and verifies SASL credentials, to the connection's
-// state machine (c.state), and limits the time that a new connection has to authenticate.
+// This file authenticates a connection. Package security runs TLS and verifies SASL credentials, and the
+// connection's state machine (c.state) reads and answers the SASL requests. secure and beginSASL connect the
+// two.
+//
+// A new connection on a secure listener is pending until it has completed its handshakes. It is in
+// listener.pending meanwhile, and is closed if it takes too long, or if the listener needs its place for a
+// newer one.
 
-// authentication bounds a connection's first authentication. It is guarded by Server.mu.
+// authentication is the state of a pending connection. Re-authentications do not use it. It is guarded by
+// Server.mu.
 type authentication struct {
 	entry   *list.Element // in listener.pending; nil unless it is in progress
 	timer   *time.Timer
@@ -99,8 +105,9 @@ func (c *conn) auditFailedLogin(err error) {
 // advertise to this client.
 func (c *conn) secure(host string) error {
 	cfg, raw := c.listener.Security, c.socket
-	// On the peer listener the per-address limit is looked up here instead of in the accept loop, because the
-	// lookup may wait for DNS. It applies only if the connection turns out to be a client's.
+	// Kafka clients may also connect to the peer listener, and the connection limit of their address then
+	// applies. The lookup may wait for DNS, so it is done here, where it cannot hold up the accept loop and
+	// thereby other nodes.
 	if c.isPeer {
 		c.perAddress, _ = c.listener.limitsOf(c.address)
 	}
@@ -124,7 +131,8 @@ func (c *conn) secure(host string) error {
 	var principal wire.Principal
 	if cfg.Protocol.TLS() {
 		accepted, err := cfg.Handshake(raw)
-		// A port check or a shutdown does not count as a failed login.
+		// A client that only tests the port and disconnects, or a shutdown of the listener (c.end), does not
+		// count as a failed login.
 		if errors.Is(err, io.EOF) || err != nil && c.end.Load() {
 			return err
 		} else if err != nil {
@@ -161,8 +169,8 @@ func (c *conn) beginSASL(mechanism string, previous wire.Principal) transport.SA
 		challenge, id, err := exchange(message)
 		step := transport.SASLStep{Challenge: challenge, Principal: wire.Principal(id.Principal), NotClient: id.NotClient, Provisional: id.Provisional}
 		c.claimed = cmp.Or(id.Principal, security.ClaimedPrincipal(err))
-		// The exchange may have blocked, so refresh lastRead, from which the state machine counts the
-		// lifetime. The lifetime is at least 1 ms, because zero would mean unlimited.
+		// The state machine counts the session's lifetime from lastRead, which is out of date if the exchange
+		// has blocked. The lifetime is at least 1 ms, because zero would mean unlimited.
 		if c.lastRead = c.s.now(); !id.Expires.IsZero() {
 			step.Lifetime = max(time.Until(id.Expires).Round(time.Millisecond), time.Millisecond)
 		}

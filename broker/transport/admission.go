@@ -6,26 +6,27 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// This file is admission control: it bounds the memory that client requests hold.
-
-// poolID names a part of Config.RequestMemory. A request reserves memory in two steps, always in this order,
-// which prevents deadlock:
-//   - Before its body is read, it reserves its cost (wire.Cost: the frame and a fixed overhead, and for a
-//     small frame its decoded form too) from smallPool, smallProducePool or framePool.
-//   - Before it is decoded, it reserves its growth (wire.Growth: the most that decoding a large frame can
-//     add) from decodePool.
+// This file is admission control: it bounds the memory that client requests hold. Config.RequestMemory is
+// divided into pools. A request reserves bytes from them in two steps, and its connection stops reading while
+// it waits for either:
+//   - Before its body is read, it reserves its cost (wire.Cost), which covers the frame and a fixed overhead.
+//     For a small frame the cost covers decoding too.
+//   - Before a large frame is decoded, it reserves its growth (wire.Growth), the most that decoding can
+//     allocate.
 //
-// Small requests have their own pools, so that large ones whose bodies never arrive cannot block them, and
-// small produces cannot block other small requests. waitPool accounts for requests that wait for other nodes
-// after their frames were freed; no request queues for it.
+// The two steps use different pools and always come in this order, so requests cannot deadlock. Small
+// requests take their cost from pools of their own, so that large ones whose bodies never arrive cannot block
+// them. Small produces have a separate one again, so that they cannot block other small requests.
+
+// poolID names a pool.
 type poolID uint8
 
 const (
-	smallPool poolID = iota
-	smallProducePool
-	framePool
-	decodePool
-	waitPool
+	smallPool        poolID = iota // the cost of small requests other than Produce
+	smallProducePool               // the cost of small produces
+	framePool                      // the cost of all other requests
+	decodePool                     // growth
+	waitPool                       // requests that wait after their frames were freed; see release.go
 	poolCount
 )
 
@@ -73,9 +74,9 @@ func (a *admission) poolFor(cost int64, produce bool) poolID {
 	return framePool
 }
 
-// acquire reserves bytes of a pool, or the whole pool if it is smaller, for the request that c is reading. It
-// reports whether c holds the reservation. If not, c is queued, and resumed once release has granted it. The
-// caller then repeats the call.
+// acquire reserves bytes of a pool for the request that c is reading, or the whole pool if it is smaller than
+// that. It reports whether c now holds the reservation. If not, c joins the pool's queue. A later release
+// grants the reservation and resumes c, and the caller then repeats the call, which returns true.
 func (a *admission) acquire(c *Conn, id poolID, bytes int64) bool {
 	if c.reserved[id] > 0 || c.queued { // a repeated call
 		return !c.queued

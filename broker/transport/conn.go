@@ -16,8 +16,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// phase selects how a connection's frames are handled. The first two are handshake phases. Their frames are
-// small, share one deadline and, except for ApiVersions, never reach the node or its recording.
+// phase selects how a connection's frames are handled. A connection starts in phaseSASL if its listener uses
+// SASL. After that, one on a client listener is in phaseClient. One on the peer listener, to which other
+// nodes connect, is in phaseHello until its first frame shows whether it is a node's (phasePeer) or a Kafka
+// client's.
+//
+// The first two phases are handshakes. Their frames are small, share one deadline and, except for
+// ApiVersions, are answered here without reaching the node.
 type phase uint8
 
 const (
@@ -29,14 +34,18 @@ const (
 
 func (p phase) handshake() bool { return p < phaseClient }
 
-// Conn is one inbound connection. After any error the host calls Close.
+// Conn is one inbound connection. The host, which owns the socket, calls Close after any error.
 //
-// A client's frame passes through these stages, and Need tells the reader which call is next:
+// A client's frame passes through the stages below, and Need tells the host's reader which call is next. The
+// reservations are admission control (admission.go), which bounds the memory of all clients' requests. Frames
+// of peers and of handshakes skip them.
 //   - Filled receives the header, and Step reserves the memory for the frame.
 //   - Filled receives the body. For a large frame, Step then reserves the memory for decoding it.
-//   - Decode decodes it, and Step hands the request to the host for the node.
+//   - Decode decodes the frame, and Step returns the request, which the host passes to the node.
 //
-// Frames of peers and of handshakes skip the reservations.
+// The request is then pending until the host takes its response to send it. The reader stops before a new
+// request if the connection has too many pending ones (the in-flight limit), or if it is muted because the
+// client has exceeded a quota (KIP-219).
 type Conn struct {
 	server   *Server
 	id       uint64
@@ -52,22 +61,22 @@ type Conn struct {
 	request   broker.Request
 	response  *wire.Response // set if decoding has produced the response, as for SASL or a rejection
 	deadline  clock.Instant  // zero until the reader waits
-	rejected  error          // why the handshake failed
+	rejected  error          // why the connection closes once the current response is sent
 	sasl      saslSession
-	unmuteAt  clock.Instant                // when a quota mute ends; nonzero only while the reader waits for that
+	unmuteAt  clock.Instant                // mutedUntil while the reader waits for that time, and otherwise 0
 	checkPeer func(principal string) error // nil if any principal may be a peer
 
 	// These fields are shared between goroutines, under the host's mutex.
 	controller controllerClient // state of a Kafka client on the peer listener
 	reserved   charge           // memory held by the request being read
 	queued     bool             // waiting in a pool's queue for memory
-	throttled  bool             // waiting because of Server.inFlightLimit
+	throttled  bool             // the reader has stopped at the in-flight limit
 	pending    pendingRequests  // requests whose responses have not been taken
 	sending    int              // responses between Take and Sent
-	finished   bool             // the last response was taken
+	finished   bool             // a response that closes the connection was taken
 	closed     bool
 	lastHeard  clock.Instant // when the last frame was handled
-	mutedUntil clock.Instant // a quota allows no new request before this time (KIP-219)
+	mutedUntil clock.Instant // when the connection's latest mute ends
 }
 
 // Peer returns the node at the other end, or wire.NoPeer.
@@ -178,9 +187,9 @@ func (c *Conn) Step(now clock.Instant, out *broker.Request) (ok bool, err error)
 		c.acceptHello(now)
 	} else {
 		ok, err = c.dispatch(out)
-		// advanceSASL changes the phase if this frame has begun or completed an authentication. Count a
-		// client of the peer listener as soon as it has authenticated. Otherwise it could stay idle and
-		// escape the connection limits.
+		// advanceSASL changes the phase if this frame has begun or completed an authentication. A Kafka
+		// client on the peer listener is counted against the connection limits as soon as it has
+		// authenticated, because it could otherwise stay idle and never be counted.
 		if c.advanceSASL(now); err == nil && c.awaitsClientLimits() {
 			err = c.admitControllerClient()
 		}
@@ -202,8 +211,9 @@ func (c *Conn) admit(now clock.Instant) Need {
 		if a.acquire(c, decodePool, c.cost) {
 			return NeedDecode
 		}
-	// Only the header has arrived. A mute and the in-flight limit hold back a request only if it has neither
-	// queued for memory nor been granted any, because a grant must not sit unused.
+	// In the remaining cases only the header has arrived. A mute and the in-flight limit hold back a request
+	// only before it asks for memory. Once it has queued for memory or been granted some, it goes ahead,
+	// because memory that it held unused would block other connections.
 	case now < c.mutedUntil && !c.queued && c.reserved == charge{}:
 		c.unmuteAt = c.mutedUntil
 	case !c.queued && c.reserved == charge{} && c.pending.len() >= c.server.inFlightLimit():
@@ -224,8 +234,9 @@ func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
 	if c.response != nil || !wire.OneWay(r.Body) {
 		p := pendingRequest{correlation: r.Correlation, forwarded: r.Forwarded}
 		if c.phase == phaseClient {
-			// Keep only the memory that the decoded request needs. stateBytes is the part that remains if the
-			// frame of a Produce is freed while the request waits for replication.
+			// The reservation covered the worst case. Held returns what the decoded request really needs of
+			// each of the two steps, and settle releases the rest. The frame of a Produce may be freed while
+			// the request waits for replication, so stateBytes is what it needs without the frame.
 			cost, growth := r.Held()
 			p.stateBytes = cost + growth
 			if p.held = c.server.admission.settle(c, cost, growth); c.IsProduce() {
@@ -245,8 +256,8 @@ func (c *Conn) dispatch(out *broker.Request) (ok bool, err error) {
 	return true, nil
 }
 
-// Next processes the bytes given to Feed, and reports whether it has set *out to
-// a request. Otherwise the connection needs input or waits to be resumed.
+// Next runs the stages on the bytes given to Feed, for a host that does not read into Buffer itself. It
+// reports whether it has set *out to a request. Otherwise the connection needs input or waits to be resumed.
 func (c *Conn) Next(now clock.Instant, out *broker.Request) (ok bool, err error) {
 	for !ok && err == nil {
 		switch c.need {

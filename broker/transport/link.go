@@ -26,11 +26,14 @@ const (
 	linkUp
 )
 
-// Link is an outbound connection to a peer that is reopened when it fails. A call is a request that expects
-// a response, and gets exactly one broker.PeerReply. A one-way request gets none.
+// Link is an outbound connection to a peer that is reopened when it fails. It carries two kinds of request. A
+// call expects a response, and gets exactly one broker.PeerReply. A one-way request gets none.
 //
-// The host dials when Expire says so, calls Connected, and then writes what Take returns. After any error,
-// and before it discards the link, the host closes the connection and calls Disconnect.
+// A link starts in linkDown. When Expire tells the host to dial, it enters linkDialing. Connected moves it to
+// linkHandshake, in which it sends the hello, the request that identifies this node. The response brings it
+// to linkUp. The host writes whatever Take returns. After any error, and before it discards the link, the
+// host closes the connection and calls Disconnect, which returns the link to linkDown until a backoff has
+// passed.
 type Link struct {
 	cfg  LinkConfig
 	self wire.PeerHello
@@ -43,7 +46,7 @@ type Link struct {
 	current  call // whose response is being read
 	response any  // once decoded
 
-	// These fields are shared. Only the reader changes state.
+	// These fields are shared between goroutines, under the host's mutex. Only the reader changes state.
 	state       linkState
 	deadline    clock.Instant // when the backoff ends (linkDown) or the dial times out (linkDialing)
 	upSince     clock.Instant
@@ -64,8 +67,9 @@ type call struct {
 	deadline clock.Instant
 }
 
-// NewLink returns a link that is not connected yet. The kinds numbered below wire.Links, which every cluster
-// uses, dial at once; the others dial on the first Call. rng supplies the jitter of the backoff.
+// NewLink returns a link that is not connected yet. A node has one link to each peer for each kind of
+// traffic. The kinds that every cluster uses, which are numbered below wire.Links, dial at once. The others
+// dial on the first Call. rng supplies the jitter of the backoff.
 func NewLink(cfg LinkConfig, self wire.PeerHello, to wire.Peer, kind wire.Link, rng *rand.Rand) *Link {
 	l := &Link{cfg: cfg, self: self, to: to, kind: kind, rand: rng}
 	if kind >= wire.Links {
@@ -173,9 +177,9 @@ func (l *Link) Disconnect(now clock.Instant, cause error, reset bool) (events []
 		if err = wire.ErrPeerGone; now.Sub(l.upSince) >= stableAfter {
 			l.flapBackoff = 0
 		}
-		// Redial at once after a stable connection, and back off if connections keep failing early. Dials
-		// that failed before this connection do not count, because the controller fences a broker that is
-		// slow to reconnect.
+		// flapBackoff is zero after a stable connection, so the link redials at once. It doubles while
+		// connections keep failing early. It replaces the backoff of the dials that failed before this
+		// connection, because the controller fences a broker that is slow to reconnect.
 		l.backoff, l.flapBackoff = l.flapBackoff, l.doubled(l.flapBackoff)
 	}
 	for _, c := range l.calls {

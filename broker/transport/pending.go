@@ -5,7 +5,7 @@ import "github.com/pawlbroker/pawl/broker/wire"
 // pendingRequest is what is kept of a request until its response is sent.
 type pendingRequest struct {
 	held        charge // bytes reserved in each of admission control's pools
-	produce     []byte // the frame of a Produce, until admission.park frees it
+	produce     []byte // the frame of a Produce; nil once it was freed early (release.go)
 	stateBytes  int64  // the memory that the request needs once its frame is freed
 	isProduce   bool   // stays set after produce is cleared
 	correlation int32
@@ -14,19 +14,21 @@ type pendingRequest struct {
 }
 
 // pendingRequests tracks the requests of a connection until the host takes their responses to send them. A
-// request is complete once the node has responded to it. It is identified by the sequence number that add
-// returns.
+// request is complete once the node has responded to it.
 //
-// Responses leave only through ordered, a FIFO queue whose tag for each entry is the pendingRequest. A
-// request normally joins that queue on arrival. On an unordered connection (Endpoint.Unordered) it joins on
-// completion, so that responses are sent in the order in which they become ready.
+// Every response leaves through ordered, a FIFO queue that stores the pendingRequest as the tag of each
+// entry. Expect adds an entry and returns its sequence number, and Answer stores its response. The queue
+// serves two kinds of connection:
+//   - On an ordered connection, as Kafka requires, a request joins the queue on arrival.
+//   - On an unordered connection (Endpoint.Unordered), a request waits in the map unordered and joins the
+//     queue when it completes. Responses are then sent in the order in which they become ready.
 type pendingRequests struct {
 	total   uint64 // requests ever added; only the reader changes it
 	ordered wire.Order[pendingRequest]
 	// firstIncomplete is the sequence in ordered below which all requests are complete.
 	firstIncomplete uint64
-	// unordered has, by sequence number, the incomplete requests of an unordered connection, or the
-	// incomplete produces of a closed one.
+	// unordered has the incomplete requests of an unordered connection, by sequence number. Once a connection
+	// of either kind is closed, it has the incomplete produces instead; see abandon.
 	unordered map[uint64]pendingRequest
 }
 

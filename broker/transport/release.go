@@ -5,9 +5,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// This file frees the frames of requests that wait for replication, so that slow followers do not use up
-// the memory for reading new requests. Such requests are charged to waitPool instead of the admission
-// control pools from which they reserved memory to be read and decoded.
+// This file keeps slow followers from using up the memory for reading new requests. A Produce that waits for
+// replication no longer needs its frame once its batches are written, and neither does a request whose
+// response is queued behind it. Such a request is parked: it returns its reservations to the pools of
+// admission control (admission.go), and the little memory that it still needs (stateBytes) is charged to
+// waitPool.
+//
+// Parking never waits, so waitPool may be overdrawn. inFlightLimit bounds the excess.
 
 // maxOverdraftBytes is the most that one request may add to a full waitPool. It suffices
 // for a produce to about 300 partitions.
@@ -25,9 +29,8 @@ func (s *Server) Release(of wire.Caller) (frame []byte) {
 	return frame
 }
 
-// park frees the frame of a request that waits for other nodes, directly or behind an earlier request. The
-// memory that the request still needs moves to waitPool or, if it does not fit there, stays charged to the
-// original pools.
+// park frees a request's frame and moves the rest of its memory to waitPool. If that does not fit, it stays
+// charged to the pools that it came from.
 func (a *admission) park(r *pendingRequest) {
 	// Nothing is to be done for a request that holds no memory, such as a peer's, or that is already in
 	// waitPool.
@@ -51,9 +54,9 @@ func (a *admission) park(r *pendingRequest) {
 	a.release(freed)
 }
 
-// inFlightLimit returns how many requests a connection may have pending. It is 1 while waitPool is full:
-// connections with a waiting request then stop reading, which bounds the excess over the pool's size,
-// while all other connections continue.
+// inFlightLimit returns how many requests a connection may have pending. It is 1 while waitPool is full. A
+// connection that already has a pending request then stops reading, so each connection can add at most one
+// more request to the pool. Connections without one are still served.
 func (s *Server) inFlightLimit() int {
 	if wait := &s.admission.pools[waitPool]; wait.used >= wait.size {
 		return 1

@@ -15,10 +15,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// This file is the SASL authentication of an inbound connection, which is in phaseSASL for the duration of
-// each exchange. A session is the time for which a successful exchange is valid. Both clients and other
-// nodes authenticate here; on the peer listener, it is not always known yet which of the two a connection
-// is.
+// This file is the SASL authentication of an inbound connection. The connection answers the SASL requests
+// itself, so credentials never reach the node.
+//
+// A SaslHandshake request selects a mechanism and begins an exchange, whose messages follow in
+// SaslAuthenticate requests. After SaslHandshake version 0 they are raw instead: they have a length, but no
+// Kafka header. The connection is in phaseSASL until the exchange succeeds and grants a session. If the
+// session has a lifetime, the client must re-authenticate with a new exchange before it ends (KIP-368).
+//
+// Other nodes authenticate in the same way, on the peer listener. Kafka clients may connect there too, so it
+// is not always known during the exchange whether the other side is a node or a client.
 
 // maxSASLFrames bounds one authentication. SCRAM after a retried ApiVersions needs five.
 const maxSASLFrames = 8
@@ -46,11 +52,11 @@ type SASLStep struct {
 	Principal wire.Principal
 	// Lifetime is the time within which the client must re-authenticate, or zero for no limit.
 	Lifetime time.Duration
-	// NotClient, if set, means that the credential is valid only for a node of the cluster. It is the error
-	// with which a client's connection is rejected.
+	// NotClient is nil if a client may use the credential. Otherwise only a node may, and a client's
+	// connection is rejected with this error.
 	NotClient error
-	// Provisional is set if a node was admitted by a credential that may be out of date. The session then
-	// expires after Lifetime even on a node's connection, which is otherwise exempt.
+	// Provisional closes a node's connection after Lifetime, because its credential may be out of date.
+	// Without it, a node's connection stays open past Lifetime.
 	Provisional bool
 }
 
@@ -73,9 +79,10 @@ type rawToken []byte
 
 func (rawToken) Key() int16 { return kmsg.SASLAuthenticate.Int16() }
 
-// rawTokenSize is wire.FrameSize for a SASL message without a Kafka header, which may be shorter than a
-// request header. It must still extend past the headerSize bytes that are read first. For any other length,
-// wire.FrameSize supplies the error.
+// rawTokenSize decodes the length prefix of a raw message. Such a message may be shorter than a request
+// header, so it is checked against the lower minimum of wire.ResponseSize. It must still extend past the
+// headerSize bytes that the connection reads first. If the length is invalid, wire.FrameSize supplies the
+// error.
 func rawTokenSize(prefix []byte, limit int) (int, error) {
 	if size, err := wire.ResponseSize(prefix, limit); err == nil && wire.PrefixSize+size > headerSize {
 		return size, nil
@@ -177,9 +184,9 @@ func (c *Conn) Client() wire.RequestContext { return c.context }
 // Established reports whether no handshake is in progress. Only the reader may call it.
 func (c *Conn) Established() bool { return !c.phase.handshake() }
 
-// decodeClient decodes a client's frame. It responds to SASL requests itself, by setting c.response, so that
-// credentials never reach the node. An error that it returns closes the connection without a response. One
-// that it stores in c.rejected closes the connection after the response.
+// decodeClient decodes a client's frame, and answers a SASL request by setting c.response. An error that it
+// returns closes the connection without a response. One that it stores in c.rejected closes the connection
+// after the response.
 func (c *Conn) decodeClient() (err error) {
 	if c.sasl.raw {
 		step, err := c.sasl.step(c.frame)
@@ -213,8 +220,8 @@ func (c *Conn) checkExpiry(now clock.Instant) error {
 		return nil
 	case c.phase == phasePeer && !s.granted.Provisional:
 		return nil
-	// The session of a node is provisional, or its connection is not in phasePeer. This is a normal close,
-	// not an authentication failure.
+	// The connection may be a node's, but its session is provisional or it has not completed the peer
+	// handshake. Closing it does not count as a failed authentication.
 	case !s.client:
 		return fmt.Errorf("%w: the node's SASL session has expired", ErrClosed)
 	}

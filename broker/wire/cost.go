@@ -7,14 +7,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A request reserves memory in two steps, so that a client that sends a large frame slowly
-// holds no more than the frame's size. Cost is reserved before the body is read, and
-// Growth before it is decoded. For a small frame, Cost includes Growth, which saves the
-// second step. Reserving from two separate budgets in this order cannot deadlock, because
-// a request that holds its Growth waits for no more memory.
+// This file estimates the memory that a request needs, so that a connection can reserve it before it is
+// allocated. There are three amounts:
+//   - Cost is reserved before the body is read, and covers the frame and a fixed overhead.
+//   - Growth is reserved before the frame is decoded, and is the most that decoding can allocate. It is a
+//     separate step so that a client that sends a large frame slowly holds no more than the frame's size. For
+//     a small frame, Cost includes it, which saves that step.
+//   - Held is how much of those two the decoded request keeps until its response is sent.
 //
-// A plain request is any but a Produce. Its decoded size is bounded by a multiple of its frame's size.
-// Produce frames are too large for that, so their elements, the topics and partitions, are counted.
+// Reserving Cost and then Growth from separate budgets cannot deadlock, because a request that holds its
+// Growth waits for no more memory.
+//
+// The Growth of a plain request, which is any but a Produce, is a multiple of its frame's size. A Produce
+// frame is mostly records, which are not copied, so that bound would be far too high. Its Growth is computed
+// by counting its elements, the topics and partitions. The same is done for the assignments of a very large
+// SyncGroup.
 
 const (
 	// MaxPlainFrame is the frame size limit of all APIs except Produce and SyncGroup, unless
@@ -28,11 +35,10 @@ const (
 	// requestCost covers a request's fixed overhead: its structs, its slot in the Order and
 	// its response.
 	requestCost = 1 << 10 // bytes
-	// plainGrowth bounds the decoded bytes per byte of a frame: kmsg decodes two bytes to an
-	// element of at most 64.
+	// plainGrowth bounds the decoded bytes per byte of a plain frame. In the worst case, kmsg decodes two
+	// bytes of the frame into a struct of 64.
 	plainGrowth = 32
-	// plainHeld is the same ratio for a well-formed request, which it holds while it is
-	// pending.
+	// plainHeld is the decoded bytes per byte of a well-formed plain frame. Held keeps that much.
 	plainHeld = 2
 	// elementBytes is the minimum number of frame bytes per topic or partition of a Produce.
 	// A partition carries at least one batch with one record.
