@@ -18,16 +18,22 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// This file connects the commands to a cluster, and gets them past failovers and hung brokers: those that
-// accept connections but do not respond (see package dialer).
+// This file connects the commands to a cluster, and keeps them working through a failover. The hard case is a
+// hung broker, one that accepts connections but does not respond. Package dialer detects those, and fails
+// their connections with dialer.ErrHung.
+//
+// bootstrap finds a seed, a bootstrap broker that responds, and connect builds a long-lived client on it.
+// retryFailover repeats a request during a failover. awaitBrokers and awaitController wait until the cluster
+// has fenced or replaced a hung broker that a request would need.
 
 const (
 	// seedDelay is how long a bootstrap broker has before the next one is tried as well.
 	seedDelay = 250 * time.Millisecond
 	// Retries are frequent, so that a command continues soon after a failover.
 	retryStep, maxRetryBackoff = 100 * time.Millisecond, 500 * time.Millisecond
-	// hungRefreshInterval exceeds the backoffs of the four attempts that franz-go gives to a metadata
-	// lookup. Each refresh shuffles the brokers, so more of them could send every attempt to the hung one.
+	// hungRefreshInterval is the least time between two metadata refreshes by hungHook. franz-go tries a
+	// metadata lookup four times, on one broker after another, but each refresh shuffles their order. The
+	// interval is longer than those attempts take, or they could all go to the hung broker.
 	hungRefreshInterval = 8 * retryStep
 )
 
@@ -105,9 +111,9 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 			return nil, "", err
 		}
 	}
-	// If no broker responds, the error is explained with the nodes' health reports. diagnose fetches them in
-	// the background after a delay, and calling diagnosis waits for them. The delay ends shortly before the
-	// timeout, so that the error is barely held up, but is at least half of the timeout.
+	// If no broker responds, the nodes' health reports may say why. diagnose starts to fetch them shortly
+	// before the timeout, but not in its first half, so that the error does not have to wait long for them.
+	// Calling diagnosis waits for the reports and returns them.
 	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
 	diagnosis := a.diagnose(diagnosisCtx, max(a.timeout.Duration-diagnosisTime*3/4, a.timeout.Duration/2))
 	defer diagnosis() // runs after stopDiagnosis, and waits for the goroutine to end

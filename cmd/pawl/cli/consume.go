@@ -18,7 +18,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
-// This file implements `pawl consume`.
+// This file implements `pawl consume`. consumeTopic validates the flags and creates the client, assign finds
+// the offset at which each partition starts and, with --until-end, ends, and a printer polls and prints the
+// records until the command is done.
 
 type consumeFlags struct {
 	partitions []int32
@@ -61,11 +63,11 @@ Format verbs: ` + formatHelp + `.`,
 	return cmd
 }
 
-// position is where consumption starts: an offset, which may be kgo's start or end, or a
-// timestamp.
+// position is a parsed --from: the start or the end of a partition, an absolute offset, or a time. Offset
+// expresses any of them for franz-go.
 type position struct {
 	kgo.Offset
-	millis int64 // since the Unix epoch, or -1 if Offset applies
+	millis int64 // the time in milliseconds since the Unix epoch, or -1 if the position is not a time
 	end    bool  // --from end
 }
 
@@ -166,8 +168,8 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	return p.run(ctx)
 }
 
-// assign returns the partitions to read and their start offsets. With --until-end it also
-// returns their end offsets, and omits partitions with nothing to read.
+// assign returns the start offset of each partition to read. With --until-end it also returns ends, the end
+// offset of each of those that has something to read.
 func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
 	starts = map[int32]kgo.Offset{}
 	err = a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
@@ -178,8 +180,9 @@ func (a *App) assign(ctx context.Context, topic string, f consumeFlags, from pos
 		for _, p := range set.partitions {
 			starts[p] = from.Offset
 		}
-		// Offsets are looked up here only for a numeric --from or, without a group, for a time or
-		// --until-end. Otherwise the client resolves the start itself.
+		// The client can resolve most positions itself. The start offsets are looked up here for an absolute
+		// offset, which must be checked against each partition's range. Without a group, they are also looked
+		// up for a time, and for --until-end, which compares them with the end offsets.
 		if _, absolute := from.absolute(); !absolute && (f.group != "" || !f.untilEnd && from.millis < 0) {
 			return nil
 		}
@@ -309,10 +312,12 @@ func (p *printer) printRecord(r *kgo.Record) error {
 	return err
 }
 
-// undoOverflow restores a timestamp after the year 2262, such as one in microseconds, and leaves others
-// unchanged. franz-go converts milliseconds to int64 nanoseconds by multiplying them by 10^6 = 2^6 * 15625
-// modulo 2^64, which keeps their low 58 bits. Multiplying by the modular inverse of 15625 and shifting right
-// by 6 recovers those bits.
+// undoOverflow restores a record's timestamp if it is after the year 2262, as when a producer wrote
+// microseconds. It leaves other timestamps unchanged.
+//
+// franz-go multiplies the milliseconds by 10^6 to get int64 nanoseconds, which overflows for such a time. The
+// product modulo 2^64 still determines the low 58 bits of the milliseconds, because 10^6 is 2^6 * 15625 and
+// 15625 is odd. Multiplying by the modular inverse of 15625 and shifting right by 6 recovers them.
 func undoOverflow(t time.Time) time.Time {
 	const inverse = 0x790fb65668c26139 // of 15625, modulo 2^64
 	return time.UnixMilli(int64(uint64(t.UnixNano())*inverse) >> 6)

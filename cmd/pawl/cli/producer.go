@@ -17,7 +17,14 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
-// This file is the producer behind `pawl produce`.
+// This file is the producer behind `pawl produce`. Two things make it more than one franz-go client:
+//   - Batches must fit the topic's max.message.bytes, which is looked up only once the input is long enough
+//     for it to matter.
+//   - A record with an explicit timestamp, or one that is larger than a batch, needs other client options;
+//     see sendMode.
+//
+// franz-go fixes a client's batch size and timeout when it is created, so the producer creates a client for
+// each combination that it needs.
 
 const (
 	// defaultBatchBytes is the default of max.message.bytes.
@@ -29,7 +36,7 @@ const (
 	maxFrameBytes = 1 << 30
 )
 
-// produced counts acknowledged records.
+// produced is the command's result: the acknowledged records, and the first failure.
 type produced struct {
 	Topic   string `json:"topic"`
 	Records int64  `json:"records"`
@@ -80,9 +87,8 @@ func (p *produced) err() error {
 	return p.failed
 }
 
-// A producer sends records to one topic, in order. franz-go fixes a client's batch size and timeout when it
-// is created, so the producer has a client for each sendMode and batch size. To keep the order, only one of
-// them at a time has records in flight.
+// A producer sends records to one topic, in order. To keep the order, only one of its clients at a time has
+// records in flight.
 type producer struct {
 	app     *App
 	admin   *kgo.Client // for metadata and configuration lookups
@@ -263,9 +269,9 @@ func (p *producer) flush(ctx context.Context) error {
 	return p.current.Flush(ctx)
 }
 
-// failure explains the first record that failed, or returns nil. The client retries storage
-// errors until the record times out and drops the broker's message, so the replicas are
-// asked for the cause.
+// failure explains the first record that failed, or returns nil. franz-go retries a storage error until the
+// record times out, and drops the broker's message. failure therefore asks the partition's replicas for the
+// cause.
 func (p *producer) failure(ctx context.Context) error {
 	err := p.result.err()
 	if err == nil {

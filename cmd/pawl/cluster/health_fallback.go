@@ -15,6 +15,10 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
+// This file is the fallback of `pawl cluster health`. Normally the brokers' monitors report the cluster's
+// problems. Without that report, the command derives them from a state: the brokers, partitions, ongoing
+// reassignments (s.moving) and metadata quorum as Kafka's APIs describe them.
+
 // silentAfter is how long a voter may go without contacting the leader before it counts as unreachable.
 const silentAfter = 5 * time.Second
 
@@ -82,7 +86,8 @@ func (s *state) describeNoController(now time.Time) string {
 	return text + "; the rest of this report may be stale"
 }
 
-// problems returns the cluster's problems, most severe first. least has the topics' min.insync.replicas.
+// problems returns the cluster's problems, with one pass for each kind, most severe first. least is the
+// result of minISR. A topic that it lacks has all replicas in sync, so its minimum of 0 reports nothing.
 func (s *state) problems(least map[string]int, now time.Time) (found []problem) {
 	// No controller is known, or the metadata quorum has no leader.
 	if s.controller < 0 || s.leaderless() {
@@ -126,7 +131,8 @@ func (s *state) problems(least map[string]int, now time.Time) (found []problem) 
 		}
 	}
 	for i := range s.partitions {
-		// Replicas that a reassignment is adding are not expected to be in sync yet.
+		// lagging reports whether the ISR is smaller than s.want. Replicas that a reassignment is adding are
+		// not expected to be in sync yet.
 		if p := &s.partitions[i]; p.Leader >= 0 && s.lagging(p) {
 			var missing []int32
 			for _, r := range p.Replicas {

@@ -60,9 +60,13 @@ func (r *statusResult) quality() int {
 	return 4
 }
 
-// fetchStatus returns the best view of the cluster that is available, or nil if the brokers have no monitor.
-// It asks all seed brokers at once, so that a hung one delays it only briefly. It returns the controller's
-// own status as soon as that arrives, and an error only if every request fails.
+// fetchStatus returns the best status that is available, or nil if the brokers have no monitor. It returns an
+// error only if every request fails.
+//
+// It asks all seed brokers at once, and also the controller that their responses name. The controller's own
+// status is returned as soon as it arrives. Otherwise the best status so far is returned once all brokers
+// have responded or failed. If one is slow or hung, fetchStatus instead waits for probe.Timeout and then asks
+// the broker with the best status again, because that may have noticed the problem by then.
 func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -78,15 +82,14 @@ func fetchStatus(ctx context.Context, client *kgo.Client) (*health.Status, error
 		ask(b)
 	}
 	var best *statusResult
-	// hungErr is set once the dialer has given up on a broker that does not respond while others do.
-	// firstErr is the first error of any other kind.
+	// hungErr is set once the dialer has found a broker hung: it does not respond while others do. firstErr
+	// is the first error of any other kind.
 	var firstErr, hungErr error
-	// patience fires when the other brokers have had long enough to improve on best. If one of them is
-	// hung, the loop waits for it even when no request is pending.
+	// patience fires probe.Timeout after best last improved. If a broker is hung, the loop waits for it even
+	// when no request is pending.
 	var patience <-chan time.Time
 	for ; pending > 0 || hungErr != nil && best != nil; pending-- {
 		select {
-		// Ask the best broker again, because by now it may have noticed the hung one.
 		case <-patience:
 			again, cancel := context.WithTimeout(ctx, probe.Timeout)
 			status := requestStatus(again, best.broker).status
