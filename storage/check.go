@@ -1,5 +1,12 @@
 package storage
 
+// This file verifies a data directory offline. It replays the journal in memory, as recovery does, which
+// gives what each log must contain. It then compares the segments and their indexes with that.
+//
+// The journal holds copies of a log's newest batches, which recovery would write to the segment again. A
+// segment file is therefore checked only below the byte position segment.verifyBelow, from which the
+// journal has those copies.
+
 import (
 	"errors"
 	"fmt"
@@ -82,14 +89,16 @@ func (c *checker) run() error {
 
 // log checks one replayed log. A log that recovery would take offline gives a single finding.
 func (c *checker) log(l *replayed) error {
-	// A salvage, which rebuilds a corrupt store, marks each log that may have lost records. The log stays
-	// offline until an operator accepts the loss, which sets a flag in the mark's Pos field.
+	// A salvage is the rebuilding of a store whose checkpoint or journal is corrupt. It leaves a mark on
+	// each log that may have lost records. The mark is a finding until an operator accepts the loss, which
+	// sets the flag markAccepted in its Pos field.
 	if d := l.marked(); d != nil && d.Pos&markAccepted == 0 {
 		return c.note(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.view.log, d.What)})
 	}
-	// A hole is a range of batches that the journal refers to but the segment lacks. It is not corruption
-	// if they were never synced (tailLost). Recovery then ends the log before the hole, and applies the log
-	// start offset that replay has postponed (l.raised).
+	// l.hole is set if the journal refers to batches that the segment lacks. That is corruption, unless the
+	// batches were never synced (l.tailLost), so that a power failure explains their loss. In that case do
+	// as recovery does: let the log end before them, and apply the last change of the log start offset that
+	// replay has skipped because of them (l.raised).
 	if l.tailLost {
 		l.raise(l.raised)
 	} else if l.hole != nil {
@@ -100,8 +109,9 @@ func (c *checker) log(l *replayed) error {
 	}
 	for i := range l.view.parts() {
 		p := l.view.part(i)
-		// m says which index entries must be in the file, and which ones recovery would add. l.indexes has
-		// that only for the segments that replay has sealed or truncated.
+		// m describes the segment's index: how many entries its file must have, and which further ones
+		// recovery would add. l.indexes has that for the segments that replay has sealed or truncated. For
+		// the others it follows from the segment's own state.
 		m, ok := l.indexes[p.seg]
 		if !ok {
 			m = indexState{onFile: p.indexed, entries: p.pending}
@@ -116,8 +126,7 @@ func (c *checker) log(l *replayed) error {
 	return nil
 }
 
-// part checks a segment's index, and its batches below the position verifyBelow. Those must be in the file,
-// whereas recovery restores the later ones from the journal.
+// part checks one segment: its size, its index, which m describes, and its batches below verifyBelow.
 func (c *checker) part(p part, m indexState) error {
 	g := p.seg
 	f, err := g.open()

@@ -1,8 +1,12 @@
 package storage
 
-// This file writes checkpoints. A checkpoint stores the state of every log, so that the journal before
-// it can be recycled. BeginCheckpoint captures the state on the log writer, and FinishCheckpoint does
-// the slow syncs on any goroutine.
+// This file writes checkpoints. A checkpoint stores the state of every log, so that the journal before it
+// can be recycled, and obsolete files (those of segments that the logs have dropped) can be removed.
+//
+// BeginCheckpoint encodes the state on the log writer, and leaves it in Store.begun. FinishCheckpoint takes
+// it from there and does the slow I/O on any goroutine. If that hits a full disk, the checkpoint is left in
+// Store.abandoned. A checkpoint that is abandoned, or still waits when the next one begins, is never
+// written. The next one inherits the segments that it had to sync and the files that it had to remove.
 
 import (
 	"errors"
@@ -31,16 +35,18 @@ type pendingCheckpoint struct {
 	obsolete []obsoleteFile
 	number   checkpointNumber
 	// deletesLogs is set if some obsolete files may belong to a deleted log, so that their removal must be
-	// durable. The log's id may be used again with file generation 0, and its old segments would then look
-	// newer than the new ones.
+	// durable. A segment's file name has a generation, a number that rises whenever its log is truncated or
+	// reset. A new log with the same id may start at generation 0 again, and if a crash brought the old
+	// files back, they would look newer than its own.
 	deletesLogs bool
 }
 
-// BeginCheckpoint encodes the current state of every log for FinishCheckpoint to write. The given
-// snapshots replace the older ones of their logs. The checkpoint supersedes any that has begun and
-// not finished.
+// BeginCheckpoint encodes the current state of every log for FinishCheckpoint to write. The given partition
+// snapshots replace the older ones of their logs. The checkpoint supersedes any that has begun and not
+// finished.
 //
-// No checkpoint begins on ErrNoSpace, or while a log that recovery could not read still exists.
+// No checkpoint begins on ErrNoSpace. None begins either, and the result is nil, while there is a log that
+// recovery could not read; see hasUnreadableLog.
 func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -89,13 +95,14 @@ func (s *Store) BeginCheckpoint(snapshots []Snapshot) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// deletedGenerations keeps a re-created log from reusing the file names of a deleted one. If the
-	// previous checkpoint has finished, it has removed those files for the logs that were deleted before it
-	// began.
+	// deletedGenerations makes a re-created log avoid the file names of the deleted one, which is needed
+	// only while those files exist. If the previous checkpoint has finished, it has removed them for the
+	// logs that were deleted before it began (deletedAtCheckpoint), so forget those logs.
 	if s.finished {
 		maps.DeleteFunc(s.deletedGenerations, func(id LogID, g uint32) bool { return s.deletedAtCheckpoint[id] == g })
 	}
-	// Forget the logs whose unsynced appends a finished checkpoint has made durable.
+	// s.unsynced maps each log with unsynced appends (pawl.flush=os) to the checkpoint that will sync them.
+	// Forget the logs whose checkpoint has finished.
 	maps.DeleteFunc(s.unsynced, func(_ LogID, until checkpointNumber) bool { return until <= s.lastFinished })
 	s.finished, s.deletedAtCheckpoint = false, maps.Clone(s.deletedGenerations)
 	c.deletesLogs = len(s.deletedGenerations) > 0
@@ -191,9 +198,9 @@ func (s *Store) finish(c *pendingCheckpoint) error {
 	return nil
 }
 
-// files returns the open files of the dirty segments. That includes segments truncated since,
-// because the checkpoint describes their remaining part. A segment without an open file was rolled
-// back.
+// files returns the open files of the dirty segments. It includes a segment that was truncated since it was
+// written, because the checkpoint describes its remaining part. It skips a segment without an open file:
+// the append that created that segment was rolled back, and the file removed.
 func (c *pendingCheckpoint) files() (files []vfs.File) {
 	for _, g := range c.dirty {
 		if f := g.file.Load(); f != nil {

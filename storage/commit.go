@@ -1,7 +1,9 @@
 package storage
 
-// This file stages a commit group: it works out in memory, for each log, which segments the batches go
-// to and what the log's next state is. It also undoes the writes of a group that fails.
+// This file stages a commit group, which is the first step of Store.Begin. Staging does no I/O. It sorts
+// the group's writes into one stage for each log, and works out which segments the batches go to and what
+// the log's next state is. The file also has undo, which removes the written bytes of a group that hits a
+// full disk.
 
 import (
 	"errors"
@@ -18,7 +20,8 @@ type Committed struct {
 	Err  error
 }
 
-// A stage holds the changes of one commit group to one log.
+// A stage holds the changes of one commit group to one log. Its batches are in offset order. pieces divides
+// them by the segment that they go to, and sealed lists the segments that the group rolls on the way.
 type stage struct {
 	log     *Log      // the log, whose view becomes next once the group is written
 	prev    *logState // the log before the group
@@ -42,8 +45,8 @@ type piece struct {
 	from, to int   // indexes into stage.batches
 	bytes    int64
 	file     vfs.File
-	// copy is the space for the batches in the journal group that is being built. It is nil for an
-	// extent, whose journal record has only the position of the batches.
+	// copy is the space in the piece's journal record that receives a copy of the batches. It is nil if the
+	// record holds only their position in the segment, as for a large append.
 	copy []byte
 }
 
@@ -66,8 +69,9 @@ func (s *Store) Commit(writes []Write) []Committed {
 	return g.Finish()
 }
 
-// stageWrite adds a write to its log's stage and returns the stage's position in stages. It rejects a write
-// that does not start at the log end offset. stages and index belong to the group; see stageOf.
+// stageWrite adds a write to its log's stage and returns the stage's position in stages, the group's list.
+// index is the group's lookup table for that list; see stageOf. stageWrite rejects a write that does not
+// start at the log end offset.
 func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int, error) {
 	i, err := s.stageOf(stages, index, w)
 	if err != nil {
@@ -77,8 +81,8 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 	end := st.next.end
 	if st.isNew && len(st.batches) == 0 { // the first append sets the log start offset
 		end = w.Batches[0].BaseOffset()
-		// If an earlier first append hit a full disk, this one was queued behind it, and must not create
-		// the log without those offsets.
+		// An earlier append that should have created this log may have hit a full disk, with this one
+		// already queued behind it. Accepting this one would create the log without the earlier offsets.
 		if at, ok := s.failedFirstAppends[w.Log]; ok && at != end {
 			assert.Reached("storage: append to a new log behind one that hit a full disk")
 			return 0, fmt.Errorf("append offset %d to log %s with start offset %d: %w", end, w.Log, at, ErrNotNext)
@@ -94,8 +98,8 @@ func (s *Store) stageWrite(stages *[]stage, index *map[LogID]int, w *Write) (int
 		end = b.NextOffset()
 	}
 	n := st.next
-	// Batches that were copied from a compacted log bring its compaction state with them. The last argument
-	// says whether this log was empty.
+	// If the batches were copied from a compacted log, such as the leader's, records are missing from them.
+	// This log's compaction state must record that. The last argument says whether this log was empty.
 	n.compaction = n.compaction.Extended(w.Source, n.end, end, n.start == n.end)
 	st.durable = st.durable || !w.PageCache
 	st.journal = st.journal || !w.SkipJournal

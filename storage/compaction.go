@@ -2,19 +2,22 @@ package storage
 
 import "github.com/pawlbroker/pawl/storage/record"
 
-// Compaction records how far a log has been compacted, on this replica or on those that its batches
-// were copied from. It is zero for a log that was never compacted.
+// Compaction records how far a log has been compacted. Each replica compacts on its own, and a follower
+// that copies from a compacted log also copies the gaps in it. So these offsets cover both this replica's
+// compaction and that of the replicas that its batches came from. They are zero for a log that was never
+// compacted.
 //
-// Invariant: Purged is at most Clean and at most the log end. Clean and Reach exceed the log end
-// while a follower is copying a compacted log.
+// Invariant: Purged is at most Clean and at most the log end. Clean and Reach exceed the log end while a
+// follower is copying a compacted log.
 type Compaction struct {
 	// Clean is the offset below which compaction is complete: no record below it supersedes an older record
 	// of this log, and no data batch below it is still transactional.
 	Clean record.Offset
 	// Purged is the offset below which expired tombstones and markers may be missing.
 	Purged record.Offset
-	// Reach is the offset below which records may have superseded older ones that compaction then removed.
-	// Truncating below it may lose a key altogether, because its older values are gone.
+	// Reach is the offset up to which compaction has looked for newer values of keys. A record below it may
+	// be the only one left of its key, because compaction has removed the older ones. Truncating below
+	// Reach may therefore lose a key altogether.
 	Reach record.Offset
 }
 
@@ -38,12 +41,13 @@ func (c Compaction) MissesTombstones(source Compaction, end record.Offset) bool 
 // from a replica whose compaction state is source. The log inherits the removals that affect the copied
 // range, and stays clean only as far as both logs are. empty says that the log had no records before.
 func (c Compaction) Extended(source Compaction, from, to record.Offset, empty bool) Compaction {
-	// The copied records from source.Clean on have not been compacted, so Clean cannot exceed that offset,
-	// or from if that is higher. An empty log has no records of its own to limit it further.
+	// An empty log starts with the source's Clean. In any log, the copied records from source.Clean on have
+	// not been compacted, so Clean must not lie beyond the first of them.
 	if empty {
 		c = Compaction{Clean: source.Clean}
 	}
 	c.Clean = min(c.Clean, max(source.Clean, from))
+	// The source's Purged and Reach matter only if they extend into the copied range.
 	if source.Purged > from {
 		c.Purged = max(c.Purged, min(source.Purged, to))
 	}

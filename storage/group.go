@@ -13,19 +13,23 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A Group is a commit group in flight. It is committed in three steps, so that the segments of one
-// large group can be written while those of the previous one are synced.
+// A Group is a commit group in flight: appends to any number of logs that one sync of the journal commits.
+// Small appends are copied into the journal. A large append (see Config.LargeAppend) is synced in its
+// segment instead, and the journal records only its position.
 //
-//	Begin         on the log writer: checks offsets and writes the segments
-//	SyncSegments  on any goroutine: syncs the segments of large appends
-//	Finish        in the order of the Begin calls: writes and syncs the journal, which commits
+// A group is committed in three steps, so that one group can be written while the previous one is synced:
+//   - Store.Begin runs on the log writer. It checks the offsets, writes the batches to the segments, builds
+//     the journal records in memory, and updates the logs in memory.
+//   - SyncSegments runs on any goroutine. It syncs the segments that those records rely on.
+//   - Finish is called in the order of the Begin calls. It appends the records to the journal and syncs
+//     that, which commits the group.
 //
-// Each group builds on the previous one before that is durable. If the journal has no space for a
-// group, it is rolled back together with all later ones.
+// Each group builds on the previous one before that is durable. So if the disk is too full for a group's
+// journal records, the group is rolled back together with all later ones.
 //
-// A group is early if the journal has preallocated space for it and for all groups before it. Its
-// batches may be sent to followers between Begin and Finish, so it is never rolled back: it becomes
-// durable, or the store fails.
+// A group is early if the journal has preallocated space for it and for all groups before it. Its batches
+// may be sent to followers between Begin and Finish, so it is never rolled back: it becomes durable, or the
+// store fails.
 type Group struct {
 	s      *Store
 	stages []stage       // the changes to each log
@@ -33,13 +37,13 @@ type Group struct {
 	out    []Committed   // the result of each write
 	draft  journal.Draft // the group's journal records, not yet appended
 
-	large      []vfs.File // segments to sync before the journal may refer to them
+	large      []vfs.File // files for SyncSegments: of large appends, and of earlier unsynced ones
 	syncDir    bool       // the logs directory must be synced with them
 	durable    bool       // some write must be durable
 	room       int64      // upper bound of its size in the journal, in bytes
-	early      bool       // see the type's comment
+	early      bool       // followers may read its batches before Finish
 	empty      bool       // it has nothing to journal: no write was accepted, or the group has failed
-	rolledBack bool       // guarded by Store.begin
+	rolledBack bool       // rollBack has undone its writes; guarded by Store.begin
 
 	synced   atomic.Bool // the files in large are durable
 	finished bool        // an earlier group's Finish has journaled and synced it; used only by Finish
@@ -124,7 +128,8 @@ func (s *Store) Begin(writes []Write) *Group {
 		g.out[i].Err = err
 		g.durable = g.durable || err == nil && !writes[i].PageCache
 	}
-	// Write the segments and build g.draft. On a full disk, write has removed its bytes again.
+	// Write the segments and build g.draft. If the disk is full, g.write removes what it has written before
+	// it returns.
 	if err := g.write(); err != nil {
 		g.noteFailedFirstAppends()
 		g.reject(err)
@@ -150,8 +155,10 @@ func (s *Store) Begin(writes []Write) *Group {
 	}
 	if !g.empty {
 		g.room = g.draft.Room()
-		// Read this before the journal's room, so that a group that finishes in between is counted
-		// twice instead of being missed.
+		// The group is early if its records and those of all groups in flight fit in the journal's
+		// preallocated space. Another goroutine may finish a group meanwhile, which moves its bytes from
+		// the queue to the journal. Reading the queue first counts such a group twice at worst, and never
+		// misses it.
 		inFlightBytes := s.inFlight.room()
 		g.early = inFlightBytes+g.room <= s.journal.Room()
 	}
@@ -300,8 +307,9 @@ func (s *Store) rollBack(oldest *Group) error {
 		for i := range g.stages {
 			st := &g.stages[i]
 			st.log.view = st.prev
-			// The group was to sync these segments for earlier appends with pawl.flush=os. Its journal
-			// records would have been the proof of that, so they count as unsynced again.
+			// Earlier appends (pawl.flush=os) had left these segments unsynced, and Begin has cleared that
+			// flag because this group was to sync them. The journal will now have no record that proves the
+			// sync, so set the flag again.
 			for _, seg := range st.earlier {
 				s.markUnsynced(seg)
 			}

@@ -1,7 +1,16 @@
 package storage
 
-// This file writes a commit group's batches to their segments and builds its journal records. A stage is
-// the group's changes to one log, and a piece is the part of a stage that goes to one segment.
+// This file is the writing step of Store.Begin. The commit group arrives as stages, one for each log, and
+// each stage is divided into pieces, one for each segment that it appends to. Group.write puts the batches
+// in their segments, and builds the group's journal records in memory (Group.draft). It syncs nothing, but
+// lists in Group.large the segment files that must be synced before those records are journaled.
+//
+// The journal record of a piece has one of three kinds:
+//   - kindBatches holds a copy of the batches, so the journal's sync makes them durable. This is the usual
+//     kind.
+//   - kindExtent holds only their position in the segment, which is called an extent. The segment must be
+//     synced first, but a large append is not written twice.
+//   - kindUnsynced is an extent whose segment is not synced, so a power failure may lose the batches.
 
 import (
 	"errors"
@@ -24,10 +33,8 @@ const (
 
 var joinBuffers = sync.Pool{New: func() any { return new([joinBytes]byte) }}
 
-// kind returns the kind of journal record for the stage. Batches are normally copied into the journal
-// (kindBatches). A durable append of at least largeBytes is synced in its segment instead, and the journal
-// records only its position, which is called an extent (kindExtent). If every write has PageCache and
-// SkipJournal, the stage gets an extent without the sync (kindUnsynced).
+// kind returns the kind of the stage's journal records. It is kindUnsynced only if every write has both
+// PageCache and SkipJournal. largeBytes is Config.LargeAppend.
 func (st *stage) kind(largeBytes int64) byte {
 	switch {
 	case !st.durable && !st.journal:
@@ -38,7 +45,8 @@ func (st *stage) kind(largeBytes int64) byte {
 	return kindBatches
 }
 
-// journalBytes is the size of the stage's journal records.
+// journalBytes is the size of the stage's journal records: one for each piece, and one more if the log's
+// compaction state changes.
 func (st *stage) journalBytes(largeBytes int64) (n int) {
 	if st.kind(largeBytes) == kindBatches {
 		n = int(st.bytes) + len(st.pieces)*(placeHead+journal.RecordOverhead)
@@ -96,19 +104,21 @@ func (s *Store) writeStages(g *Group) error {
 			return err
 		}
 	}
-	// g.large lists the segments to sync before the journal. A new one survives a crash only if its
-	// directory is synced too.
+	// A newly created segment survives a crash only if its directory entry is synced too. So a group that
+	// syncs any segment also syncs the logs directory, if files were created since its last sync.
 	if len(g.large) > 0 && s.logsDirDirty {
 		g.syncDir, s.logsDirDirty = true, false
 	}
 	return nil
 }
 
-// draftStage opens a stage's files and adds its records to the journal's group.
+// draftStage opens the segment files of a stage, adds the stage's records to g.draft, and adds to g.large
+// the files to sync before those records are journaled.
 func (s *Store) draftStage(g *Group, st *stage) error {
 	kind := st.kind(s.cfg.LargeAppend)
-	// Earlier unsynced batches of the log must be durable before this record is, or a crash could leave
-	// a hole before it.
+	// Previous groups may have left kindUnsynced batches in this log. If a crash lost those but kept this
+	// append, the log would have a hole. So this group syncs their segments too, and st.earlier remembers
+	// which they are.
 	if kind != kindUnsynced && len(st.pieces) > 0 {
 		st.earlier = s.unsyncedSegments(st.prev, st.prev.end)
 		files, err := filesOf(st.earlier)
@@ -122,6 +132,7 @@ func (s *Store) draftStage(g *Group, st *stage) error {
 		if err := s.openPiece(p); err != nil {
 			return err
 		}
+		// at is where the piece begins: its log, its segment and the byte position in that.
 		at := place{st.next.log, p.seg.base, p.seg.generation, p.pos}
 		if kind == kindBatches {
 			rec := g.draft.Add(placeHead + int(p.bytes))
@@ -133,8 +144,8 @@ func (s *Store) draftStage(g *Group, st *stage) error {
 		if kind == kindExtent {
 			g.large = append(g.large, p.file)
 		}
-		// Replay reads an extent from its segment, so the file must stay until the next checkpoint is
-		// durable.
+		// Recovery reads an extent's batches from the segment. Even if the log drops the segment, its file
+		// must therefore stay until the next checkpoint to begin has superseded this record.
 		p.seg.neededUntil = s.lastBegun + 1
 		batches := st.batches[p.from:p.to]
 		r := logRecord{kind: kind, place: at, len: p.bytes, first: batches[0].BaseOffset(),
@@ -142,7 +153,7 @@ func (s *Store) draftStage(g *Group, st *stage) error {
 		copy(g.draft.Add(extentSize), r.encode())
 	}
 	if c := st.next.compaction; c != st.prev.compaction {
-		// Only the newest checkpoint format can store a compaction state.
+		// Only the newest checkpoint format can store a compaction state, so switch the store to it.
 		s.upgraded = true
 		copy(g.draft.Add(compactionSize), logRecord{kind: kindCompaction, place: place{log: st.next.log}, compaction: c}.encode())
 	}
@@ -175,8 +186,9 @@ func (g *Group) writeStage(i int) error {
 	return nil
 }
 
-// write writes batches to the piece's segment, and to its space in the journal group if it has any. Small
-// batches are joined in a buffer, to save write calls.
+// write writes batches to the piece's segment. For a kindBatches record it first assembles them in p.copy,
+// the space that draftStage has reserved in the record, and writes the segment from there. Otherwise it
+// joins small batches in a buffer, to save write calls.
 func (p *piece) write(batches []record.Batch) error {
 	if p.copy != nil {
 		join(p.copy[:0], batches)
@@ -205,8 +217,8 @@ func join(buf []byte, batches []record.Batch) (joined []byte, n int) {
 	return buf, n
 }
 
-// indexStage writes the remaining index entries of the segments that the stage has sealed. It writes
-// those of the active segment once flushEntries have accumulated.
+// indexStage writes the remaining index entries of the segments that the stage has sealed. The active
+// segment's new entries stay in memory (pending) until there are flushEntries of them, to save write calls.
 func (s *Store) indexStage(st *stage) error {
 	for _, c := range st.sealed {
 		if err := s.writeIndex(c.seg, c.at, c.entries); err != nil {

@@ -6,12 +6,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A log is incomplete if recovery knows exactly what it should hold, but a segment is short or
-// missing, or an index is short or missing and cannot be rebuilt. It is offline like any corrupt
-// log, until Store.Patch begins to restore it from another replica.
+// This file handles a log whose files turn out to lack bytes during recovery: a segment is short or
+// missing, or an index is short or missing and cannot be rebuilt. Such a log goes offline like any corrupt
+// log. But if recovery still knows exactly what the log should hold, it also flags the log as incomplete,
+// and Store.Patch may then restore the missing bytes from another replica.
+//
+// Recovery calls noteLost for each such segment, and then markIncomplete once for the log.
 
-// noteLost records that a segment's files lack bytes. All its bytes must then be verified before they are
-// served, so it also clears the log's tail, from which View.Find would serve batches without that check.
+// noteLost records that the files of the segment p lack bytes. None of its bytes are trusted any more:
+// raising verifyBelow makes reads verify them all before they are served. noteLost also clears view.tail,
+// the cached positions of the active segment's last batches, because View.Find serves those without
+// verifying them.
 func (l *replayed) noteLost(p part, cause error) {
 	if l.lost == nil {
 		l.lost = cause
@@ -22,12 +27,14 @@ func (l *replayed) noteLost(p part, cause error) {
 	}
 }
 
-// markIncomplete takes the log offline if noteLost was called and it has no other damage. The log counts as
-// incomplete, and so as repairable, only if all of these hold:
-//   - No salvage has marked it as having lost records.
-//   - It has no unsynced appends (pawl.flush=os), lost or not, which recovery would have to read.
-//   - Its producer state follows from the partition snapshot and the batches that replay has collected,
-//     which begin at afterFrom. An older snapshot would require reading the segments.
+// markIncomplete takes the log offline if noteLost was called and the log is not offline already. It flags
+// the log as incomplete only if the log's contents and producer state are known without the missing bytes.
+// That requires all of these:
+//   - No salvage (the rebuilding of a corrupt store) has marked the log as having lost records.
+//   - The log has no unsynced appends (pawl.flush=os), whether lost (tailLost) or not (unsyncedFrom).
+//     Recovery would have to read those from the segments.
+//   - The partition snapshot reaches the offset afterFrom, from which replay has collected the batch
+//     headers. With an older snapshot, the batches in between would have to be read from the segments too.
 func (l *replayed) markIncomplete() {
 	if l.lost == nil || l.view.damage != nil {
 		return
@@ -36,15 +43,16 @@ func (l *replayed) markIncomplete() {
 	l.view.incomplete = l.marked() == nil && !l.tailLost && len(l.unsyncedFrom) == 0 && l.snapshotEnd >= min(l.afterFrom, l.view.end)
 }
 
-// keepsFile reports whether a corrupt log keeps an unreferenced file with the given base offset. An
-// incomplete log keeps only files that may hold its lost bytes, because it may need the other names
-// again.
+// keepsFile reports whether an offline log keeps a stray file: one that is named for the log and the given
+// base offset, but is not one of its segments. A corrupt log keeps them all, because a salvage may find
+// records in them. An incomplete log keeps only those that may hold its missing bytes. It will accept
+// appends again, and may then need the other names for new segments.
 func (l *replayed) keepsFile(base record.Offset) bool {
 	return !l.view.incomplete || slices.ContainsFunc(l.lostParts, func(p part) bool { return p.seg.base <= base && base < p.next })
 }
 
-// dropKeptFiles schedules the removal of the unreferenced files that recovery has kept (see keepsFile) for
-// the offsets of the segment g, which is now repaired.
+// dropKeptFiles schedules the removal of the stray files that recovery has kept for the offsets of the
+// segment g, which is now repaired.
 func (s *Store) dropKeptFiles(g *segment) {
 	kept := slices.DeleteFunc(s.keptFiles[g.log], func(name string) bool {
 		_, at, _, _, _ := parseSegmentName(base(name))

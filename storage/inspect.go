@@ -1,11 +1,13 @@
 package storage
 
-// This file is the read-only half of repairing a corrupt range of a log from another replica. Inspect
-// locates the damage, and ReadCopy reads the same offsets on the other replica into a Copy. Store.Patch and
-// Store.Rewrite then put those batches into the log.
+// This file is the read-only half of repairing a corrupt range of a log from another replica, the source.
+// Inspect locates the damage, and ReadCopy reads the same offsets on the source into a Copy. Store.Patch
+// then overwrites the damage in place. If it cannot, Store.Rewrite builds a replacement for the whole
+// segment.
 //
-// A run is the consecutive batches that one index entry covers and checksums. A span (runSpan) is one run,
-// or several if their index entries are lost.
+// Both functions read a segment through a runReader, one span at a time. A span is normally one run: the
+// consecutive batches that one index entry covers and checksums. Where index entries are lost, a span
+// covers several runs. Reading a span gives its leading intact batches, and the damage after them, if any.
 
 import (
 	"path"
@@ -47,8 +49,10 @@ type RepairProgress struct {
 type Copy struct {
 	Batches    []byte
 	Compaction Compaction // of the source's log
-	// ReachEpoch is the source's leader epoch at the offset Compaction.Reach-1. A replica with the same
-	// epoch there also has the records for which the source's compaction has removed older ones.
+	// ReachEpoch is the source's leader epoch at the offset Compaction.Reach-1. Compaction on the source
+	// may have removed records from Batches because newer ones, below Reach, supersede them. The damaged
+	// replica must have those newer records too, or it would lose their keys. It has them if its own leader
+	// epoch at that offset is the same.
 	ReachEpoch record.LeaderEpoch
 }
 
@@ -67,7 +71,8 @@ func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, er
 	if s == nil {
 		return RepairProgress{Next: from}, nil
 	}
-	// An incomplete log only lacks bytes. With any other damage from recovery, the log's state is unknown.
+	// If recovery has taken the log offline, it can be repaired only if it is incomplete: its contents are
+	// known, and its files merely lack bytes.
 	if s.damage != nil && !s.incomplete {
 		return RepairProgress{Unrepairable: true}, s.damage
 	}
@@ -96,19 +101,22 @@ func (s *logState) inspect(r *runReader, from record.Offset, pos int64) (progres
 	for first := span; more && span.pos-first.pos < inspectBytes; span, more = r.after(span) {
 		c := r.read(span)
 		if damage = c.damage; damage != nil {
-			// c.next is the offset after the span's intact batches. The damage cannot be overwritten in
-			// place if the file is short or unreadable or its index is corrupt (unwritable), or if it
-			// begins below the log start, where other replicas may have nothing to copy.
+			// The range to copy begins at c.next, the offset after the span's intact batches. The segment
+			// must be rewritten, rather than overwritten in place, in two cases. One is c.unwritable: the
+			// file is short or unreadable, or its index is corrupt. The other is damage that begins below
+			// the log start offset, where the source may have nothing to copy.
 			progress.From, progress.Rewrite = max(c.next, s.start), c.unwritable || c.next < s.start
 			progress.To = r.damagedUntil(span)
 			progress.Next = progress.To
 			break
 		}
+		// The span is intact, so forget any corruption that an earlier read has reported in it.
 		if progress.Next = span.next; r.failure() == nil {
 			r.part.seg.clearCorrupt(span.pos, span.end())
 		}
 	}
-	// A failure is an error that says nothing about corruption, such as the removal of the segment.
+	// Unlike damage, r.failure is an error that says nothing about the bytes, such as the removal of the
+	// segment.
 	if err := r.failure(); err != nil {
 		return RepairProgress{}, err
 	}

@@ -1,13 +1,18 @@
 package storage
 
+// This file delays the removal of segment and index files. When retention, a truncation or a deletion takes
+// a segment out of its log, recovery may still need the file: the journal records a large append by its
+// position alone, and replay reads those batches from the segment. The file is therefore only listed in
+// Store.obsolete, and is removed once the next checkpoint has superseded the journal. If no checkpoint can
+// be written, as on a full disk, reclaim removes early those files that recovery can do without.
+
 import "github.com/pawlbroker/pawl/storage/assert"
 
-// An obsoleteFile belongs to no log any more. The next checkpoint removes it.
+// An obsoleteFile is a file that belongs to no log any more and waits for its removal.
 type obsoleteFile struct {
 	name string
-	// neededUntil is the checkpoint that must be durable before the file may be removed. Until then a
-	// recovery could read the file, because the journal refers to batches in it. It is 0 if there are no
-	// such batches.
+	// neededUntil is the checkpoint that supersedes the last journal record for which replay reads this
+	// file. It is 0 if there is no such record.
 	neededUntil checkpointNumber
 }
 
@@ -33,24 +38,28 @@ func (s *Store) drop(segments []*segment) {
 	}
 }
 
-// dropAll drops every file of a log, including the unknown ones that were kept
-// because the log was corrupt when the store was opened.
+// dropAll schedules the removal of every file of a log. That includes its entries in s.keptFiles: files
+// that are named for the log but are not part of it, which Open has kept because the log was corrupt.
 func (s *Store) dropAll(v *logState) {
 	s.drop(v.segments)
 	s.drop([]*segment{v.active})
 	for _, name := range s.keptFiles[v.log] {
-		// Replay may read the file until this process has finished its first checkpoint.
+		// The journal of the previous process may refer to the file. Checkpoint 1, the first of this
+		// process, supersedes that journal.
 		s.obsolete = append(s.obsolete, obsoleteFile{name, 1})
 	}
 	delete(s.keptFiles, v.log)
 }
 
-// reclaim frees disk space when no checkpoint can be written. It removes obsolete files, except those that
-// a recovery would still read for a log that exists, and returns the ones that it has kept. On an error it
-// returns them all.
+// reclaim frees disk space when no checkpoint can be written. It removes the obsolete files that recovery
+// does not need, and returns the others. On an error it returns them all.
 func (s *Store) reclaim(files []obsoleteFile) (kept []obsoleteFile, err error) {
 	durable := s.durableCheckpoint()
 	for _, f := range files {
+		// Keep a file if its log still exists and no durable checkpoint has superseded the records that
+		// refer to it. The files of a deleted log can always go: replay reaches the record of the deletion,
+		// and so does not mind missing batches. A name that does not parse has no known log, and is kept to
+		// be safe.
 		if id, _, _, _, ok := parseSegmentName(base(f.name)); !ok || s.logs[id] != nil && f.neededUntil > durable {
 			kept = append(kept, f)
 			continue

@@ -10,12 +10,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// An outline serializes the in-memory part of a View: its offsets, leader epochs, sizes, and the
-// positions of its last batches. A recording stores the outlines of a log's successive views, so
-// that a replay can rebuild them without the log's files.
+// This file encodes outlines. An outline is the in-memory part of a View: its offsets, leader epochs and
+// segment sizes, and the positions of its last batches. A node can record the events that it handles, so
+// that they can be replayed for debugging. Job results contain views, and the recording stores those as
+// outlines, so that the replay needs none of the log's files.
+//
+// Successive views of a log mostly differ by a few appended batches. An outline is therefore encoded
+// relative to the previous one of its log where possible.
 
-// Kinds of outline, which are its first varint. The value outlineGrown+n means the previous view with n+1
-// batches appended.
+// An outline starts with a varint that gives its kind. A value of outlineGrown+n means the previous view
+// with n+1 batches appended.
 const (
 	outlineSame  = iota // the previous view
 	outlineNone         // the zero View
@@ -40,9 +44,9 @@ func (v View) AppendOutline(b []byte, before View) []byte {
 		return s.appendWhole(append(b, outlineWhole))
 	}
 	b = binary.AppendUvarint(b, outlineGrown+uint64(len(more)-1))
-	// Each batch is stored as its number of offsets and its size in bytes, which are the distances to the
-	// next batch or to the end of the log. The changes of the active segment's greatest timestamp and last
-	// append time follow.
+	// more has the start of each new batch: its offset relative to the segment (delta) and its byte
+	// position (pos). Store how far each of them advances to the next batch, or to the end of the log. Then
+	// store the changes of the active segment's greatest timestamp and last append time.
 	for i, t := range more {
 		next := tailEntry{uint32(s.end - s.active.base), uint32(s.size)}
 		if i+1 < len(more) {

@@ -1,7 +1,9 @@
 package storage
 
-// This file repairs a corrupt segment in place with batches from another replica. A run is the
-// consecutive batches that one index entry covers and checksums.
+// This file repairs a corrupt segment in place, with batches from another replica, the source. The unit of
+// repair is a run: the consecutive batches that one index entry covers and checksums. The checksum proves
+// whether the source's bytes are the original ones. They may not be if the two replicas were compacted
+// differently, and the whole segment must then be replaced instead.
 
 import (
 	"errors"
@@ -32,21 +34,21 @@ func (s *Store) Patch(id LogID, damage RepairProgress, c Copy) (View, RepairProg
 		return View{}, RepairProgress{}, fmt.Errorf("repair log %s: %w", id, ErrGone)
 	}
 	v, p := l.view, l.view.find(from)
-	// Try to overwrite in place. If the copy does not match the index only because the replicas were
-	// compacted differently, fall back to a rewrite.
+	// Try to overwrite in place. If nothing was written, the copy did not match the index. Go on to a
+	// rewrite only if compaction can explain that; otherwise the copy is wrong.
 	if !damage.Rewrite {
 		progress, err := s.overwrite(v, p, from, c.Batches)
 		if err != nil || progress.CopiedBytes > 0 || !v.mayDiffer(c, from) {
 			return View{v}, progress, err
 		}
 	}
-	// The segment must be rewritten. If that needs batches, and not just a new index, begin only if the
-	// other replica has some and its compaction state is compatible with this log's.
+	// The segment must be rewritten. An empty range [from, damage.To) means that only the index is damaged,
+	// so no batches are needed. Otherwise begin only if the source has sent some, and they are safe to use.
 	if from < damage.To && (len(c.Batches) == 0 || !v.maySplice(c, from, damage.To)) {
 		return View{v}, RepairProgress{}, nil
 	}
-	// If recovery has taken the log offline because it lacks bytes (incomplete), that ends here. Reads of
-	// the missing range still fail until the rewrite is done.
+	// If recovery has taken the log offline because its files lack bytes (incomplete), put it back in
+	// service. Reads of the missing range still fail until the rewrite is done.
 	after := *v
 	after.damage, after.incomplete = nil, false
 	if p.seg == v.active {
@@ -65,7 +67,9 @@ func (s *Store) overwrite(v *logState, p part, from record.Offset, copied []byte
 	r := v.newRunReader(p, cached)
 	// Only a stored index entry proves that the copied bytes are right, not one rebuilt from the segment.
 	r.noRebuild = true
-	// A span is exactly one run if span.indexed is set. The -1 means that seek goes by offset alone.
+	// The reader steps through the segment in spans, starting with the one that holds from; the -1 means
+	// that no byte position is given. A span with an index entry (indexed) is exactly one run. One without
+	// cannot be verified, and ends the loop.
 	span, more := r.seek(from, -1), true
 	for ; more && span.indexed && len(copied) > 0; span, more = r.after(span) {
 		stored, err := r.load(span.indexEntry)
@@ -132,8 +136,9 @@ func (s *logState) mayDiffer(c Copy, from record.Offset) bool {
 }
 
 // maySplice reports whether this log can take the offsets [from, to) from c's source, given how each was
-// compacted, without losing a key or resurrecting one. Compaction describes the offsets Clean, Purged and
-// Reach.
+// compacted, without losing a key or resurrecting a deleted one. It compares three offsets of each log.
+// Compaction is complete below Clean, expired tombstones may be missing below Purged, and records below
+// Reach may have caused the removal of older ones.
 func (s *logState) maySplice(c Copy, from, to record.Offset) bool {
 	own, source := s.compaction, c.Compaction
 	switch {

@@ -1,5 +1,10 @@
 package storage
 
+// This file is a step of recovery. The journal may hold the only copy of a log's newest batches, and
+// recovery normally writes them to their segments. It skips a corrupt log, so the next checkpoint, which
+// recycles the journal, would destroy those batches. They are saved here instead, so that `pawl recover
+// logs`, which rebuilds logs from the files that remain, can still find them.
+
 import (
 	"errors"
 	"fmt"
@@ -18,12 +23,12 @@ type preservedFile struct {
 	from, to int64 // the file holds the byte range [from, to) of the segment
 }
 
-// preserveBatches saves the batches that the journal holds for corrupt logs, which the rest of recovery
-// leaves alone. The next checkpoint drops the journal, and a later salvage (pawl recover logs) may need
-// them. They go to their position in their segment or, if that is missing or too short, to a new file that
-// is named for their first offset. from is where replay began in the journal.
+// preserveBatches reads the journal again, starting at from, and saves the batches of corrupt logs. They go
+// to their position in their segment. If that file is missing or ends before the position, they go to a new
+// file that is named for their first offset.
 func (r *replay) preserveBatches(from journal.From) (err error) {
-	// A log that is merely unreadable needs none of this, because it prevents checkpoints.
+	// A log that is offline because of an I/O error (unread) needs none of this. No checkpoint is written
+	// while it exists, so the journal stays.
 	corrupt := func(id LogID) bool {
 		l := r.logs[id]
 		return l != nil && l.view.damage != nil && !l.view.unread
@@ -73,7 +78,8 @@ func (r *replay) preserveBatches(from journal.From) (err error) {
 
 // mayHold reports whether the batches of a record may still be part of the log, rather than truncated or
 // deleted. That is so if they lie within one of its segments. If replay has stopped at missing batches
-// (l.hole), the later segments are unknown, and any of the current or a later generation may be valid.
+// (l.hole), the later segments are unknown. mayHold then also accepts any segment whose generation is not
+// below that of the last known one. A truncation raises the generation, so a lower one means older data.
 func (l *replayed) mayHold(rec logRecord) bool {
 	p := l.view.find(rec.base)
 	if p.seg.base == rec.base && p.seg.generation == rec.generation && rec.pos < p.size {

@@ -1,7 +1,13 @@
 package storage
 
-// This file selects the batches from which a partition rebuilds its producer state, so that the whole
-// log need not be held in memory. The parameter few is the number of data batches to keep per producer.
+// This file selects the batches from which a partition rebuilds its producer state, so that the headers of
+// the whole log need not be held in memory. The partition starts from its last snapshot of that state, and
+// applies the batches after it. Most of those make no difference. The ones that do are:
+//   - The last few data batches of each producer, by which duplicates are detected.
+//   - The first batch and the commit or abort marker of each transaction, which give the open and the
+//     aborted transactions.
+//
+// A history is the filter that keeps those batches.
 
 import (
 	"errors"
@@ -11,14 +17,14 @@ import (
 )
 
 // Since returns the input for rebuilding a log's producer state: its last partition snapshot, and those
-// later batches that affect the state, in order. These are the last few data batches of each producer, and
-// the first batch and the marker of each transaction. Without a snapshot it reads the whole log.
+// later batches that affect the state, in order. few is the number of data batches to keep per producer.
+// Without a snapshot it reads the whole log.
 func (s *Store) Since(id LogID, few int) (snapshot []byte, after []BatchInfo, err error) {
 	return s.since(id, history{window: few})
 }
 
-// ProducerHistory is Since, without the transactions that were committed below the
-// offset stable. The first batch after the snapshot is always included, because it
+// ProducerHistory is like Since, but leaves out the transactions that were committed below the offset
+// stable, such as the high watermark. The first batch after the snapshot is always included, because it
 // tells where the snapshot ends.
 func (s *Store) ProducerHistory(id LogID, few int, stable record.Offset) (snapshot []byte, after []BatchInfo, err error) {
 	return s.since(id, history{window: few, stable: stable, keepNext: true})
@@ -42,7 +48,7 @@ func (s *Store) since(id LogID, h history) ([]byte, []BatchInfo, error) {
 type history struct {
 	window    int           // data batches to keep per producer
 	stable    record.Offset // transactions that were committed below it are left out
-	keepNext  bool          // keep the next batch, whatever it is
+	keepNext  bool          // set at first to keep the very first batch, whatever it is
 	kept      []BatchInfo   // first batches and markers of the transactions that affect the state
 	producers map[record.ProducerID]*producerHistory
 }
@@ -50,7 +56,7 @@ type history struct {
 // producerHistory is what a history keeps of one producer.
 type producerHistory struct {
 	recent  []BatchInfo // the last data batches and the markers between and after them
-	earlier BatchInfo   // the last marker before those
+	earlier BatchInfo   // the last marker that was dropped from recent
 	data    int         // data batches in recent
 	open    *BatchInfo  // first batch of the open transaction
 	settled bool        // the producer's first marker has been seen
@@ -86,9 +92,9 @@ func (h *history) add(b BatchInfo) bool {
 		}
 		return true
 	}
-	// b is a marker. Keep it and its transaction's first batch, unless the transaction was committed below
-	// h.stable. A producer's first marker is always kept, because it may end a transaction that is open in
-	// the snapshot.
+	// b is a marker, and ends the producer's transaction. Keep it and the transaction's first batch in
+	// three cases: it is the producer's first marker, which may end a transaction that is open in the
+	// snapshot; it is an abort; or it is not below h.stable.
 	if !p.settled || !b.Marker.Commit || b.BaseOffset >= h.stable {
 		if h.kept = append(h.kept, b); p.open != nil {
 			h.kept = append(h.kept, *p.open)
@@ -120,9 +126,9 @@ const (
 	producerWindow = 5
 )
 
-// condensedBatches collects the batches from which recovery rebuilds producer state. After a salvage there
-// may be no snapshot, so that is the whole log. To bound its memory, it keeps the recent batches as they
-// are, and passes older ones through a history, recentBatches at a time.
+// condensedBatches collects the batches from which recovery rebuilds producer state. A store that was
+// rebuilt after corruption may have no snapshots, so the input may be a whole log. To bound its memory, it
+// keeps the recent batches as they are, and passes older ones through a history, recentBatches at a time.
 type condensedBatches struct {
 	older  *history
 	recent []BatchInfo

@@ -1,7 +1,12 @@
 package storage
 
-// This file is the second half of recovery. Replay has computed what each log must contain; the
-// functions here write, truncate and remove files until the directory matches.
+// This file is the second half of recovery. Replay has computed what each log must contain, and
+// reconcileFiles now makes the logs directory match, in four steps:
+//   - rewrite copies the batches that the journal holds into their segments.
+//   - reconcileLog truncates files that are too long, and completes the indexes. If a segment is too short,
+//     it takes the log offline, which sets the log's damage field.
+//   - preserveBatches saves the journal's batches of the offline logs.
+//   - removeOrphans removes the files that belong to no log.
 
 import (
 	"errors"
@@ -27,9 +32,10 @@ func (r *replay) reconcileFiles(from journal.From) error {
 		return fmt.Errorf("list %s: %w", logsDir, err)
 	}
 	present := set(names)
-	// A log has a hole if replay stopped at batches that its segment lacks. If they were never synced
-	// (tailLost), the log simply ends there, and takes the start offset that replay has postponed. Any
-	// other hole takes the log offline.
+	// l.hole is set if the journal refers to batches that the segment lacks. Replay has then skipped the
+	// rest of that log's records. If the batches were never synced (l.tailLost), a power failure explains
+	// their loss. The log simply ends before them, and the last skipped change of its start offset
+	// (l.raised) is applied now. Any other hole is corruption, and takes the log offline.
 	for _, id := range r.s.sorted() {
 		if l := r.logs[id]; l.tailLost {
 			l.raise(l.raised)
@@ -54,7 +60,6 @@ func (r *replay) reconcileFiles(from journal.From) error {
 		}
 		r.s.logs[id].view = l.view
 	}
-	// rewrite has skipped the corrupt logs. Save their journaled batches for a later salvage.
 	if err := r.preserveBatches(from); err != nil {
 		return err
 	}
@@ -160,8 +165,8 @@ func (r *replay) reconcileLog(l *replayed, present, wanted map[string]bool) erro
 			return err
 		}
 	}
-	// markIncomplete sets the log's damage if noteLost was called. An offline log keeps the files of its
-	// empty segments too.
+	// If a segment lacks bytes, markIncomplete now takes the log offline. An offline log keeps all its
+	// files, including those of the empty segments that the loop above has skipped.
 	if l.markIncomplete(); l.view.damage != nil {
 		for i := range l.view.parts() {
 			p := l.view.part(i)
@@ -199,8 +204,8 @@ func (r *replay) reconcileSegment(l *replayed, i int, present map[string]bool) e
 		}
 		r.s.markDirty(g)
 	}
-	// l.indexes has only the segments that replay has sealed or truncated. The index file of any other
-	// segment needs no entries added.
+	// m describes what the index must hold. l.indexes has that for the segments that replay has sealed or
+	// truncated. The index file of any other segment needs no entries added.
 	m := indexState{onFile: p.indexed}
 	if found, ok := l.indexes[g]; ok {
 		m = found
@@ -278,9 +283,9 @@ func (r *replay) reconcileIndex(l *replayed, p part, m indexState, exists bool) 
 // removeOrphans removes the files that belong to no log. Those that the journal still refers to are
 // left to the next checkpoint, and those of a corrupt log are kept with it.
 func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
-	// Compaction and repair name their output by the generation after lastCompacted, so raise it above
-	// every name in use: here those that logs refer to, whose files may be missing, and below those on
-	// disk.
+	// A segment that compaction or repair writes gets the generation after lastCompacted in its file name.
+	// That name must be new, so raise lastCompacted to the highest generation in use. This loop covers the
+	// segments of the logs, whose files may be missing. The next one covers the files on disk.
 	for _, l := range r.logs { //pawl:unordered a maximum
 		for _, g := range l.view.segments {
 			r.s.lastCompacted = max(r.s.lastCompacted, g.generation)
@@ -299,8 +304,9 @@ func (r *replay) removeOrphans(names []string, wanted map[string]bool) error {
 			continue
 		}
 		if r.extents[logsDir+"/"+n] {
-			// Another replay would read the file, so it stays until checkpoint 1, the first of this
-			// process.
+			// A journal record refers to batches in this file. After another crash, replay would read them
+			// again. So the file stays until checkpoint 1, the first of this process, has superseded the
+			// journal.
 			r.s.obsolete = append(r.s.obsolete, obsoleteFile{logsDir + "/" + n, 1})
 			continue
 		}

@@ -1,12 +1,18 @@
 package storage
 
-// This file is the first half of recovery: it applies the journal to the checkpoint, in memory. A journal
-// record describes an append in one of two ways. A kindBatches record holds a copy of the batches. An
-// extent record holds only their position, so replay must read them from the segment. Normally the segment
-// was synced before that record was written; with an unsynced extent (kindUnsynced) it was not.
+// This file is the first half of recovery: it applies the journal to the checkpoint, in memory.
 //
-// If an extent's batches are not in the segment, the log has a hole. That is not yet corruption, because a
-// later record may truncate the log below the hole, which would explain why the batches are gone.
+// A journal record describes an append in one of three ways. A kindBatches record holds a copy of the
+// batches. A kindExtent record holds only their position, which is called an extent, so replay must read
+// them from the segment; that was synced before the record was written. A kindUnsynced record is an extent
+// whose segment was not synced.
+//
+// If an extent's batches are not in the segment, the log has a hole, and replay skips the log's further
+// appends. A hole has one of three outcomes:
+//   - A later record truncates the log at or below the hole, which explains why the batches are gone. The
+//     log's replay resumes there.
+//   - The extent was never synced, so a power failure may have lost it. The log ends before it.
+//   - Otherwise recovery takes the log offline.
 
 import (
 	"errors"
@@ -42,11 +48,11 @@ type replayed struct {
 	// log end offset at the checkpoint, or lower if the log was truncated since.
 	after     []BatchInfo
 	afterFrom record.Offset
-	// hole is set if an extent's batches are missing or unreadable. Replay then skips the log's
-	// appends, until a truncation to view.end or below makes the hole irrelevant.
+	// hole is set if an extent's batches are missing or unreadable; view.end is then the offset at which
+	// they begin. The next two fields remember records that were skipped because of the hole.
 	hole    error
-	raised  logRecord       // the last kindStart that was skipped because of the hole
-	skipped []record.Offset // base offsets of the kindReplace records skipped because of it
+	raised  logRecord       // the last change of the log start offset (kindStart), to apply later
+	skipped []record.Offset // base offsets of the segments that compaction or repair wrote (kindReplace)
 	// indexes describes the index of each segment that replay has sealed or truncated.
 	indexes map[*segment]indexState
 	// lostParts lists the segments whose files turn out to be short or missing after the replay, and lost
@@ -129,8 +135,10 @@ func (r *replay) apply(rec logRecord) error {
 	case l == nil:
 		return r.inconsistent("log " + rec.log.String() + " is unknown")
 	}
-	// Any record of a log removes the mark by which a salvage has kept the log offline. A record may also
-	// prove that earlier unsynced extents were synced, which is all that a kindSynced is for.
+	// A salvage, which rebuilds a corrupt store, marks the logs that may have lost records and so keeps
+	// them offline. A later record of such a log means that it was put back in service, so the mark is
+	// cleared. A record may also prove that earlier unsynced extents were synced, which is all that a
+	// kindSynced is for.
 	l.clearMark()
 	l.noteSynced(rec)
 	switch {
@@ -223,8 +231,9 @@ func (l *replayed) growExtent(rec logRecord) error {
 	if err == nil {
 		err = l.addExtent(rec, &w)
 	}
-	// An earlier process wrote these bytes, so they must be verified before they are served. View.Find
-	// would serve the batches in v.tail without that check.
+	// An earlier process wrote these bytes, so reads must verify them before they are served, which raising
+	// verifyBelow arranges. v.tail caches the positions of the last batches. It is cleared because
+	// View.Find serves those without verifying them.
 	v.active.verifyBelow, v.tail = w.pos, nil
 	switch {
 	case err == nil:
@@ -292,8 +301,9 @@ func (r *replay) truncate(l *replayed, rec logRecord) error {
 		l.hole, l.skipped, l.tailLost = nil, nil, false
 	}
 	v := l.view
-	// A truncation cannot be beyond the log end. It can be at the log end only if the active segment is
-	// empty, if all records are deleted, or if it just seals the active segment (rec.cut).
+	// Reject a record that the store cannot have written. A truncation is never beyond the log end. It is
+	// exactly at the log end only if the active segment is empty, if all records are deleted, or if it just
+	// seals the active segment (rec.cut).
 	if rec.offset > v.end || rec.offset == v.end && v.size > 0 && v.start < v.end && !rec.cut {
 		return r.inconsistent(fmt.Sprintf("log %s: truncated to %d, ends at %d", rec.log, rec.offset, v.end))
 	}

@@ -1,5 +1,16 @@
 package journal
 
+// This file reads a journal back. Scan changes nothing, and Open also repairs the journal's end so that
+// appends can continue.
+//
+// A scan stops at the first group that it cannot read, and must then decide why. If the group was never
+// synced, a crash has torn it. It was never reported as durable, so the journal simply ends there. If it
+// was synced, the journal is corrupt. Four things can prove that it was synced:
+//   - The caller knows so from other files (From).
+//   - The next file exists with a valid header, since a file is synced before the next one is created.
+//   - A later group says so. Each group records the last one that was synced when it was written.
+//   - The file is shorter than the synced size in its header sector.
+
 import (
 	"errors"
 	"fmt"
@@ -49,8 +60,9 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	if err != nil {
 		return End{}, err
 	}
-	// The caller takes from.Seq from a checkpoint, and that file was durable before the checkpoint was
-	// written. The exception is the first start, when no group is durable yet.
+	// durableFile is a file whose creation is known to be durable. The caller takes from.Seq from a
+	// checkpoint, which is written after that file was synced. The exception is the checkpoint of the first
+	// start, which precedes the journal and names no durable group.
 	durableFile := from.Seq
 	if from.Durable == 0 {
 		durableFile = 0
@@ -193,10 +205,12 @@ func (s *scanner) file(seq Seq, first, last bool) (more bool, err error) {
 	got, number, ok := decodeFileHeader(buf)
 	ok = ok && got == seq
 	switch {
-	// A bad header means an interrupted creation only if this is the last file, it has no valid group, and
-	// nothing that the caller knows to be durable can be in it. For the first scanned file that requires a
-	// new journal: file 1, not known to exist, without a durable group. For a later file, the earlier ones
-	// must have had every durable group.
+	// A bad header is corruption, unless a crash has interrupted the file's creation. That is possible only
+	// in the last file, and only if it has no valid group. Nothing that the caller knows to be durable may
+	// be missing either:
+	//   - If it is also the first scanned file, the journal must be new. That means file 1, no durable
+	//     group, and no evidence that the file was created (Begun).
+	//   - Otherwise the earlier files must have held every durable group.
 	case !ok && last && !provesSynced(buf, seq, 0) && (first && seq == 1 && s.from.Durable == 0 && !s.from.Begun || !first && s.from.Durable < s.end.Next):
 		s.end.incompleteFile = seq
 		return false, nil
@@ -248,8 +262,8 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 		s.end.Next++
 		pos += g.Size
 	}
-	// The group s.end.Next could not be read at pos. Three things can prove that it was lost: durable, the
-	// header of a later group, and the size recorded in the file's header.
+	// The next group, s.end.Next, could not be read at pos. Report corruption if anything proves that it
+	// was synced: durable, the header of a later group, or the size recorded in the file's header.
 	if s.end.Next <= durable {
 		return damage(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
@@ -264,7 +278,8 @@ func (s *scanner) groups(buf []byte, seq Seq, durable uint64, last bool) error {
 			return err
 		}
 	}
-	// Find the first group that is not known to be synced. Open writes everything from there again.
+	// suspect is the position of the first group that was readable but is not known to be synced. It may be
+	// only in the page cache, so Open writes everything from there again.
 	suspect := pos
 	for _, st := range starts {
 		if st.number > known {
