@@ -12,8 +12,13 @@ import (
 
 const healPollInterval = 10 * time.Millisecond
 
-// healPeriod is a pause in the faults while the load continues. It lasts until every node
-// serves and the operations begun before it have ended, which must happen in bounded time.
+// healPeriod is a pause in the faults while the load continues. It checks that the cluster recovers: within
+// cluster.HealLimit, every node must serve and the operations begun before the period must have ended.
+//
+// Two kinds of fault start a period. After swarm.Respite, the faults resume as soon as the cluster has
+// recovered. After swarm.Absence, an outage comes first: a scripted scenario keeps one node down, with
+// nothing else wrong, and checks that the cluster stays available. The caller polls OutageDue, and runs
+// that scenario with RunOutage.
 type healPeriod struct {
 	fault     *occurrence   // the fault that began the latest period
 	since     clock.Instant // when the latest period began
@@ -48,7 +53,8 @@ func (h *healPeriod) Happen(kernel.What, uint64) {
 	serving := len(c.Machines) == 1 && c.Machines[0].Serving() || c.AllServing()
 	switch lasted := c.Kernel.Now().Sub(h.since); {
 	case c.FaultsEnded: // the load phase is over, so the faults do not resume
-	// Either the faults have destroyed too much for recovery to be required, or it is complete.
+	// The period is over if the cluster has recovered. It is also over if recovery cannot be required,
+	// because faults have destroyed the last copy of some data or left a node unable to start.
 	case c.DataLost() || c.LastCopyCorrupt() || c.AnyDead() || serving && f.clients.CompletedSince(h.since):
 		f.planned().For = lasted // recorded in the plan for replays
 		if h.outageDue = h.outage; !h.outage {

@@ -1,5 +1,18 @@
-// Package fault injects faults into a simulated cluster and repairs them. FAULTS.md
-// describes each kind, and sim/README.md explains how to add one.
+// Package fault injects faults into a simulated cluster and repairs them. FAULTS.md describes each kind,
+// and sim/README.md explains how to add one.
+//
+// A kind of fault is implemented by a function that takes an occurrence: one injection, with its target
+// machine (f.m), its random stream (f.rng) and the cluster (f.c). The package uses these terms:
+//   - The load phase is the part of a run in which clients work and faults are injected.
+//   - The plan lists the faults of a run with their times, targets and durations. A first run draws them
+//     from the seed and records them. A replay reads them from the plan.
+//   - To heal the cluster is to undo every fault that can be undone, and to suspend injection. That happens
+//     in a heal period, which is a pause in the faults, and at the end of the load phase.
+//     Cluster.FaultsActive is false in both cases, and Cluster.FaultsEnded is set only in the second.
+//   - The victim is the one machine on which faults may destroy durable data, so that other copies survive.
+//     Only a run with Config.Ruin corrupts others too.
+//   - The checkers (Cluster.Check) verify the run. They are told of faults that excuse a loss or a delay.
+//   - The timeline is the optional record of a run from which reports are drawn. Cluster.Camera writes it.
 package fault
 
 import (
@@ -114,9 +127,10 @@ func (in *Injector) Stop() {
 	in.heal()
 }
 
-// Request queues faults from outside the plan, and must be called before every event. It schedules the oldest
-// for the next nanosecond, but only if no other event is due by then. Each fault thus gets an instant of its
-// own, so that a replay of the plan orders it the same way.
+// Request queues faults from outside the plan, such as those that a user of the playground asks for. It
+// must be called before every event. It schedules the oldest queued fault for the next nanosecond, but only
+// if no other event is due by then. Each fault thus gets an instant of its own, so that a replay of the
+// plan orders it the same way.
 func (in *Injector) Request(faults []plan.Fault) {
 	in.requested = append(in.requested, faults...)
 	if k := in.c.Kernel; len(in.requested) > 0 && k.Now()+1 < k.Next() {
@@ -177,6 +191,7 @@ func (in *Injector) inject(p plan.Fault) {
 	in.Injected = append(in.Injected, p)
 	c.Kernel.Trace.Event("fault", p.Kind.String(), p.N, 0, 0)
 	c.Camera.Fault(p.Kind.String(), p.N, kind.counter)
+	// The plan may tie the fault to one file-system call or packet, rather than to this instant.
 	if p.Call > 0 {
 		injectAtCall(f)
 		return
@@ -203,9 +218,9 @@ func (in *Injector) target(p plan.Fault, rng *rand.Rand) *cluster.Machine {
 	switch {
 	case p.On > 0:
 		return c.Machines[p.On-1]
-	// Faults that destroy data hit only the victim, so that other copies survive. Config.Ruin lifts that
-	// rule, except for wipes, kinds with oneVictim and faults that alter files. A run may also confine
-	// wall-clock steps to the victim.
+	// Faults that destroy data hit only the victim, so that other copies survive. A run with Config.Ruin
+	// lets corruption hit any node, but still confines wipes, kinds with oneVictim and faults that alter
+	// files to the victim. A run with OneWrongClock confines wall-clock steps to it too.
 	case p.Kind == swarm.Wipe, kindOf(p.Kind).oneVictim, p.Kind.AltersFiles(), p.Kind.Destroys() && c.Config.Ruin == 0, p.Kind == swarm.WallStep && c.Config.Cleanup.OneWrongClock > 0:
 		return in.victim
 	case p.Kind == swarm.ReadError && c.Config.AltersFiles(): // it makes a log count as corrupt

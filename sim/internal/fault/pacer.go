@@ -18,15 +18,19 @@ const (
 	recoveryTime = 1500 * time.Millisecond
 )
 
-// pacer injects disruptive faults in bursts, and lets clients make progress in between: a
-// cluster that is never available commits nothing that it could lose. Lasting faults
-// still overlap as long as the cluster tolerates them.
+// pacer injects disruptive faults in bursts, and lets clients make progress in between: a cluster that is
+// never available commits nothing that it could lose.
+//
+// A fault that falls due is not injected at once, but queued by hold. tick injects queued faults, up to
+// Config.Search.Burst of them in one burst. The next burst begins once the clients have made progress, or
+// once the faults have been over for recoveryTime. Progress suffices even while earlier faults last, so
+// faults still overlap as long as the cluster tolerates them.
 type pacer struct {
 	in  *Injector
 	rng *rand.Rand
 	due []swarm.Fault // the kinds of fault that are waiting for a burst
-	// left is the number of faults that the current burst may still inject. Faults that follow a transition
-	// (see aimer) count too, and can make it negative.
+	// left is the number of faults that the current burst may still inject. It can be negative, because the
+	// aimer injects further faults right after events such as elections, and those count too.
 	left    int64
 	appends int64         // the number of appends acknowledged before the latest fault
 	endsAt  clock.Instant // when the last of the faults so far ends

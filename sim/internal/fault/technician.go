@@ -19,8 +19,9 @@ type technician struct {
 	c       *cluster.Cluster
 	clients Clients
 	started bool // the timer of the periodic repairs is running
-	// verified is set once the run has checked that the cluster repairs corruption by itself. Until
-	// then, disks are not replaced in a cluster that is able to do so.
+	// verified is set by ReplaceDisks. A cluster that can repair corrupted files from other replicas
+	// (Cluster.HealsFiles) must first show that it does, and a new disk would hide a failure of that. So
+	// its disks are not replaced until verified is set.
 	verified bool
 }
 
@@ -60,12 +61,14 @@ func (t *technician) repair() {
 	for _, m := range c.Machines {
 		switch {
 		case m.Stopping: // let the shutdown finish
-		// Replace a corrupted disk unless the cluster has yet to show that it repairs the files itself. Other
-		// nodes must have all of its data, and none may be kept down.
+		// Replace a corrupted disk, but not before the cluster has had its chance to repair the files
+		// itself. The replacement loses everything on the disk, so other nodes must have all of its data,
+		// and none of them may be kept down.
 		case m.Corrupted && (t.verified || !c.HealsFiles()) && len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy() && !anyDown:
 			c.Count(cluster.DiskReplaced)
 			m.ReplaceDisk()
-		// The disk is intact, so the log is offline because of a transient read error.
+		// The disk is intact, so an offline log is due to a transient read error during recovery. The next
+		// start reads the log again.
 		case m.Node != nil && !m.Corrupted && t.needsRestart(m):
 			c.Count("started again after a read error")
 			m.Kill()
@@ -74,9 +77,9 @@ func (t *technician) repair() {
 	t.clients.Repair()
 }
 
-// needsRestart reports whether a node has an offline log (Damage is set) with no other in-sync replica. It
-// ignores topics with unclean elections on a node whose files were altered, because the workload elects
-// another replica for those.
+// needsRestart reports whether a node has an offline log (Damage is set) that it cannot copy, because the
+// partition has no other in-sync replica. There is one exception: a topic that allows unclean elections, on
+// a node whose files a fault has altered. That topic's workload elects another replica instead.
 func (t *technician) needsRestart(m *cluster.Machine) bool {
 	other := func(n metadata.NodeID) bool { return n != m.NodeID() }
 	return slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool {

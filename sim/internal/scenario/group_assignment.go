@@ -57,9 +57,13 @@ func (g group) assignmentProblem() string {
 			owners[p] = i
 		}
 	}
-	// existing counts the owned partitions that exist. For balance, compare each member i that owns part of a
-	// topic with each subscriber j that could take it. i may have at most one partition more than j, counted
-	// either over all topics (as the uniform assignor does) or per topic (as range does).
+	// Go through the topics. shares[i] is how many partitions of the topic member i owns, or -1 if it does
+	// not subscribe. existing adds them up, so it falls short of len(owners) if an owned partition does not
+	// exist.
+	//
+	// The assignment is balanced if no owner i has two partitions more than a subscriber j of the same
+	// topic, which could take one. The uniform assignor counts over all topics, and the range assignor
+	// topic by topic. Either is accepted.
 	existing, balancedOverall, balancedByTopic := 0, true, true
 	for t := range g.Check.Newest().Topics() {
 		shares, problem := g.shares(t, owners)
@@ -162,7 +166,8 @@ func (g group) checkRangeAssignment() bool {
 }
 
 // sticky reports whether a rebalance must move as few partitions as possible. That holds for the uniform
-// assignor with equal subscriptions, which the members have if no extra topics were requested.
+// assignor if all members have the same subscription. They do unless the run has added topics to choose
+// from (TopicsRequested).
 func (g group) sticky() bool { return g.TopicsRequested == 0 && g.assignor() == "uniform" }
 
 func (g group) assignmentsExcept(excluded []*member.Member) (assignments [][]int32) {

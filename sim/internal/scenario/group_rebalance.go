@@ -12,8 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
-// group scripts the consumer group once its members have stopped misbehaving. Its steps
-// report whether the scenario can continue.
+// group scripts changes to the workload's consumer group. Under load its members stall and crash at random;
+// by now they behave correctly. Each step changes something, waits for the group to stabilize, and reports
+// whether the scenario can continue.
+//
+// All members subscribe to the main topic, unless the run has extra topics (TopicsRequested > 0). They then
+// have different subscriptions, some of them by regular expression.
 type group struct {
 	*env
 	*workload.Group
@@ -44,8 +48,8 @@ func groupLifecycle(e *env) {
 	if !g.changeSubscriptions() || !g.shrinkAndGrow() || !g.rejoinOne() {
 		return
 	}
-	// A group with extra topics may subscribe by regular expression. The coordinator may resolve those again
-	// for another ten seconds, which is a valid rebalance, so the stability checks are skipped.
+	// The coordinator may resolve regular expressions again for another ten seconds, which causes valid
+	// rebalances. So a group with extra topics is not required to stay unchanged.
 	if g.TopicsRequested > 0 || g.staysStable() && g.survivesRestarts() {
 		g.remove()
 	}
@@ -78,19 +82,21 @@ func (g group) awaitStable(limit time.Duration) bool {
 	return false
 }
 
-// changeSubscriptions adds a topic, and then has a member drop the regular expression from its subscription.
-// It applies only to groups with extra topics. ContainsFunc calls DropPattern on each member until one had a
-// pattern; Rejoin and Restart are applied to one member in the same way below.
+// changeSubscriptions adds a topic, and then has one member drop the regular expression from its
+// subscription. It applies only to groups with extra topics.
 func (g group) changeSubscriptions() bool {
 	if g.TopicsRequested == 0 {
 		return true
 	}
 	g.AddTopic()
+	// DropPattern reports whether it has changed the member, so ContainsFunc stops after the first that has
+	// a pattern. Later steps apply Rejoin and Restart to one member in the same way.
 	return g.awaitStable(cluster.HealLimit) && (!slices.ContainsFunc(g.Members, (*member.Member).DropPattern) || g.awaitStable(g.rebalanceLimit))
 }
 
-// shrinkAndGrow has some dynamic members leave, and return after the rebalance. Usually it is one, and in a
-// third of the runs up to half of the group and one more. The first member always stays.
+// shrinkAndGrow has some dynamic members leave, and return after the rebalance. Usually one member leaves,
+// and in a third of the runs up to one more than half of the group. The first member always stays. It
+// compares the assignments of the other members before, during and after the absence.
 func (g group) shrinkAndGrow() bool {
 	most := 1
 	if g.Kernel.Stream("some leave").IntN(3) == 0 {
@@ -118,8 +124,9 @@ func (g group) shrinkAndGrow() bool {
 	if !g.awaitStable(g.rebalanceLimit) || !g.checkRangeAssignment() {
 		return false
 	}
-	// Stickiness is checked only for a single member, and only if it was required both with and without that
-	// member. Otherwise another assignor may have run in between.
+	// Neither rebalance may have moved a partition between the other members. That is checked only if a
+	// single member left, and only if the group had to be sticky both with and without it. The members
+	// choose the assignor by vote, so the absence may have changed it.
 	if len(left) > 1 || !sticky || !g.sticky() {
 		return true
 	}

@@ -1,7 +1,15 @@
 package scenario
 
 // This file checks latency and failover time under one lasting condition, such as slow links or a hung
-// disk. A latencyProbe is the client that measures them.
+// disk. Each condition is a function that drives a latencyProbe, the measuring client, through these steps:
+//   - p.open creates a partition on the given nodes, led by the first.
+//   - The function applies the condition, and sets p.extra to the latency that this may add.
+//   - p.measure produces, fetches and commits offsets for a time, and reports any operation that is too
+//     slow.
+//   - The function undoes the condition.
+//
+// p.watch waits for a condition up to a time limit; with p.Ended as the condition it just lets the time
+// pass. During every wait, the nodes in p.healthy must not be fenced.
 
 import (
 	"slices"
@@ -52,7 +60,7 @@ func boundedLatency(e *env) {
 	p := &latencyProbe{env: e, rng: e.Kernel.Stream("latency"), condition: condition.name, healthy: e.NodeIDs(), commits: true}
 	// The first node leads the probe's partition, and is the one that fails.
 	p.rng.Shuffle(len(p.healthy), func(i, j int) { p.healthy[i], p.healthy[j] = p.healthy[j], p.healthy[i] })
-	// Without a client, the condition did not apply.
+	// Only p.open sets p.client. If it is still nil, the condition does not apply to this cluster.
 	if condition.run(p); p.client == nil {
 		p.condition = conditions[0].name
 		sparseTraffic(p)
@@ -65,8 +73,8 @@ func sparseTraffic(p *latencyProbe) {
 	p.measure(2 * time.Second)
 }
 
-// slowLinks adds latency between all nodes, and raises the latency bound by p.extra. Afterwards it waits for
-// the packets that are still delayed: watching until p.Ended just lets the time pass.
+// slowLinks adds latency between all nodes. After removing it, it waits for the packets that are still
+// delayed.
 func slowLinks(p *latencyProbe) {
 	const roundTrip = 600 * time.Millisecond
 	slow := func(d time.Duration) {

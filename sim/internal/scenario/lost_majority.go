@@ -15,9 +15,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// lostMajority destroys the disks of a majority of the voters, and recovers the quorum on another node, the
-// survivor. Every partition that was in sync there must be served and replicated again, while the replication
-// checker (the model) verifies its contents. Other partitions may be lost, so this is the last scenario.
+// lostMajority checks the recovery from the permanent loss of the metadata quorum. It runs these steps:
+//   - It picks one node, the survivor, and sometimes lets that node's metadata become stale.
+//   - It replaces the disks of so many other voters that no majority is left.
+//   - It stops the survivor, runs `pawl recover quorum` on its disk, and starts all nodes again.
+//   - It waits until every partition that was in sync on the survivor is fully replicated again, at least
+//     up to the survivor's earlier high watermark. The checker verifies the contents meanwhile.
+//
+// Other partitions may be lost, so this is the last scenario.
 func lostMajority(e *env) {
 	rng := e.Kernel.Stream("lost majority")
 	// Run in a quarter of the runs that have an intact cluster and no operator clients.
@@ -44,7 +49,8 @@ func lostMajority(e *env) {
 	lost = lost[:least+rng.IntN(len(lost)-least+1)]
 
 	held := highWatermarks(survivor)
-	// Half the time the survivor first misses some metadata. Give up if it has missed records too.
+	// Half the time, keep the survivor down while the metadata changes. If records are appended meanwhile,
+	// it no longer has them all, and the scenario is abandoned.
 	if rng.IntN(2) == 0 && e.QuorumSurvives(survivor.NodeID()) && !missMetadata(e, survivor) {
 		return
 	}

@@ -1,6 +1,22 @@
-// Package scenario drives a run through its phases: setup, load with faults, and the
-// scripted scenarios that check liveness afterwards. Scenarios are sequential code that
-// advances the simulation whenever it waits.
+// Package scenario drives a run through its phases: setup, load with faults, and the scripted scenarios
+// that check liveness afterwards.
+//
+// Scenarios are sequential code that advances the simulation whenever it waits, as in RunUntil. Most of
+// them first return if the run's configuration or state does not suit them. They act on an env, which
+// embeds the workloads (workload.Set) and the cluster (cluster.Cluster), and they share this vocabulary:
+//   - Check is the checker of the run. It keeps a model, which is its own copy of every log. Check.Newest
+//     is the newest metadata image that any node has.
+//   - Check.Violate reports a violation, which ends the run (Ended). Setting Stuck reports that something
+//     did not complete in time. Failed is true after either.
+//   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have
+//     destroyed more than the cluster can repair. A timeout is then no failure.
+//   - cluster.HealLimit is the time that anything gets to complete without faults.
+//   - AwaitConvergence waits until all nodes agree on the metadata and on every log.
+//   - Count only adds to the run's statistics.
+//   - A probe is a scripted client (liveness.Customer) with a topic and a group of its own. Each of its
+//     methods sends requests, waits for the responses and checks them.
+//   - Operators are the clients that reassign partitions, elect leaders, or change the voters or dynamic
+//     settings.
 package scenario
 
 import (

@@ -1,5 +1,10 @@
 package workload
 
+// This file is the final check of retention and compaction, together called cleanup. It has two parts.
+// First, await waits until every replica has removed all that its topic's settings require. Then scan reads
+// each topic as a consumer, and compares the records and timestamp lookups with the checker's model of the
+// log.
+
 import (
 	"fmt"
 
@@ -45,9 +50,9 @@ func (c *cleanupWorkload) finish() {
 	}
 }
 
-// await waits until no cleanup is pending. A small dedupe buffer can take many passes, so the time limit
-// starts again as long as some clean offset, up to which a log is compacted, has advanced. After a violation
-// Poll returns "", which ends the loop.
+// await waits until no cleanup is pending. With a small log.cleaner.dedupe.buffer.size, compaction needs
+// many passes, so a timeout is a violation only if compaction has made no progress since the previous one.
+// The violation also ends the loop, because the next Poll returns "" at once.
 func (c *cleanupWorkload) await() {
 	s := c.s
 	for {
@@ -77,7 +82,8 @@ func (c *cleanupWorkload) replicas(f func(name history.Partition, p *metadata.Pa
 	}
 }
 
-// cleaned sums the clean offsets of the workload's replicas.
+// cleaned measures the progress of compaction. It sums, over the workload's replicas, the offset up to
+// which each is compacted.
 func (c *cleanupWorkload) cleaned() (sum record.Offset) {
 	c.replicas(func(name history.Partition, _ *metadata.Partition, m *cluster.Machine, id storage.LogID) {
 		if !metadata.IsInternal(name.Topic) { // those keep growing
@@ -92,7 +98,8 @@ func (c *cleanupWorkload) cleaned() (sum record.Offset) {
 func (c *cleanupWorkload) pending() (what string) {
 	checker := c.s.Check
 	c.replicas(func(name history.Partition, p *metadata.Partition, m *cluster.Machine, id storage.LogID) {
-		// Compare the log start offsets. Extent takes a machine's index, which is its node id minus one.
+		// The replica must have the same log start offset as its leader. Extent takes a machine's index,
+		// which is its node id minus one.
 		start, _, _ := checker.Extent(m.Index, id)
 		if leaders, _, _ := checker.Extent(int(p.Leader)-1, id); start != leaders {
 			what = fmt.Sprintf("replicas disagree on the log start: %s begins at %d on %s, at %d on its leader", name, start, m.Name, leaders)

@@ -24,7 +24,9 @@ const (
 	unsynced         = 3 // the topic has pawl.flush=os
 )
 
-// lossyTopic writes and reads a topic that has unclean elections or is not synced.
+// lossyTopic is the workload that writes and reads a topic that may lose acknowledged records. Config.Lax
+// selects the cause: unclean leader elections, or appends that are not synced. The checker is told which
+// loss to allow, and still reports any other.
 func lossyTopic(s *Set) hooks {
 	mode := s.Config.Lax
 	if mode == 0 || mode != unsynced && len(s.Machines) == 1 {
@@ -36,8 +38,9 @@ func lossyTopic(s *Set) hooks {
 		if mode != unsynced {
 			s.Check.SingleCopy(p) // one replica may hold the only copy of committed records
 		}
-		// Tell the checker which loss to allow: from unclean elections (Lax) or of unsynced appends (Loose).
-		// With uncleanByCommand, the client calls Lax just before it requests an election.
+		// Check.Lax allows a partition to lose records in unclean elections, and Check.Loose allows it to
+		// lose unsynced appends. With uncleanByCommand, no loss is allowed until the client requests an
+		// election, so the client calls Check.Lax itself at that moment.
 		switch mode {
 		case uncleanByConfig:
 			s.Check.Lax(p)
@@ -97,8 +100,11 @@ func startLossyClient(s *Set) {
 }
 
 // chooseHistories acts as an operator who follows the health report's advice for the lossy topic, in runs
-// whose faults destroy data. It requests the unclean election of a specific replica in two cases: a follower
-// has committed records that its leader lacks, or the only in-sync replica is offline.
+// whose faults destroy data. The cluster cannot resolve two situations by itself, so the operator requests
+// the unclean election of a specific replica:
+//   - A follower has committed records that its leader lacks (Diverged). The operator picks either of the
+//     two.
+//   - The only in-sync replica is offline. The operator picks another replica.
 func chooseHistories(s *Set) {
 	for _, m := range s.Machines {
 		if !s.Config.Destroys() || !m.Serving() {
@@ -115,8 +121,9 @@ func chooseHistories(s *Set) {
 			case r.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
 				s.Lossy.ElectReplica(r.Index, [...]metadata.NodeID{m.NodeID(), p.Leader}[rng.IntN(2)])
-			// This node is the leader and the whole ISR, and a fault has altered its files. The operator of
-			// package fault does not restart such a node, so only an election helps.
+			// This node is the leader and the whole ISR, and its log is offline after a fault has altered
+			// its files. Package fault restarts other nodes with an offline log, but leaves this case to an
+			// election.
 			case r.Offline && r.Leader && len(p.ISR) == 1 && len(others) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
 				s.Lossy.ElectReplica(r.Index, others[rng.IntN(len(others))])

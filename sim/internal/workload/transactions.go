@@ -29,8 +29,12 @@ import (
 // output for each consumed one.
 const txnInput = "txn-input"
 
-// txnWorkload runs transactional writers, consume-transform-produce clients (processors) and read_committed
-// consumers.
+// txnWorkload runs the clients of transactions. Writers commit and abort transactions on the output topics.
+// Processors form a consumer group, and copy records from txnInput to the outputs with a
+// consume-transform-produce loop. A read_committed consumer reads the result.
+//
+// The ledger (load.Ledger) is the checker of transactions. It sees every batch that is replicated, and
+// checks the clients' observations against those.
 type txnWorkload struct {
 	cluster.NopObserver
 	s           *Set
@@ -45,8 +49,8 @@ func transactional(s *Set) hooks {
 	if cfg.Writers == 0 {
 		return hooks{}
 	}
-	// The Ledger is the checker of transactions. Its first argument is the last valid producer epoch. Scratch
-	// is a topic that is deleted while transactions include it.
+	// The first argument of the ledger is the last valid producer epoch. Scratch is a topic that is deleted
+	// while transactions include it.
 	w.load = txn.Workload{
 		Workload: (&cleanupWorkload{s: s}).newLoad(),
 		Ledger:   transactions.New(record.ProducerEpoch(cmp.Or(cfg.MaxEpoch, math.MaxInt16-1)), s.Check.Model, w.violate),
@@ -129,8 +133,9 @@ func (w *txnWorkload) connectFrom(host int, timeout time.Duration) *kafka.Cluste
 	return w.s.connect(host, txnConnections+w.connections, timeout)
 }
 
-// producer configures the i-th producer of a kind, and adds its transactional id to ids. Protocol 1 gives
-// every producer transaction version 2, and protocol 2 every other one.
+// producer configures the i-th writer or processor, and adds its transactional id to w.ids.
+// Config.Transactions.Protocol selects which producers use transaction version 2 (KIP-890): none if it is
+// 0, all if it is 1, and those with an even i if it is 2.
 func (w *txnWorkload) producer(name, id string, i int) txn.ProducerConfig {
 	if !slices.Contains(w.ids, id) {
 		w.ids = append(w.ids, id)

@@ -1,5 +1,25 @@
-// Package workload puts clients on a simulated cluster. Each workload has a file and a
-// line in the registry; the clients themselves are under sim/internal/client.
+// Package workload puts clients on a simulated cluster. Each workload has a file and a line in the
+// registry; the clients themselves are under sim/internal/client.
+//
+// A workload is a function that takes the run's Set and returns hooks for the phases of the run. First the
+// clients work while faults are injected, which is the load phase. Then the faults end, Set.Drain stops the
+// clients, and the verify hooks check the result. The Set embeds the cluster (cluster.Cluster), and the
+// workloads share this vocabulary:
+//   - Config is the run's configuration (swarm.Config), which is drawn from the seed.
+//   - Check is the checker of the run. It keeps a model, which is its own copy of every log. Check.Newest
+//     is the newest metadata image that any node has. Check.Rotten is set once a fault has corrupted the
+//     disk of a running machine, and Check.Beyond once clocks have drifted further than leases allow. Both
+//     relax some checks.
+//   - Check.Violate reports a violation, which ends the run. Setting Stuck reports that something did not
+//     complete in time, usually within cluster.HealLimit.
+//   - LivenessWaived is true if progress can no longer be required: the run has failed, or faults have
+//     destroyed more than the cluster can repair.
+//   - Poll runs the simulation until a function returns "" or liveness is waived, and then returns "". At
+//     its time limit it returns the function's last text, which describes what is still pending.
+//   - A turn is one opportunity for a client to start an operation. Turns are recorded in the run's plan,
+//     so that the run can be replayed and shrunk.
+//   - A recorded workload keeps a history of its clients' operations, which is checked at the end. Its
+//     clients are called actors. Clients outside any history are background clients, which Retire stops.
 package workload
 
 import (
