@@ -16,16 +16,19 @@ import (
 
 func init() { handle(handleTxnOffsetCommit) }
 
-// handleTxnOffsetCommit verifies that the producer's transaction includes the group's partition of
-// __consumer_offsets, and then passes the request to the group coordinator. Otherwise no transaction
-// marker would ever commit or abort the offsets (KIP-890). From version 5 on, the verification also adds
-// that partition to the transaction.
+// handleTxnOffsetCommit passes a TxnOffsetCommit to the group coordinator, after a verification.
+//
+// The offsets are written to the group's partition of __consumer_offsets, and stay pending until a
+// transaction marker is written there. No marker would ever come if the producer's transaction did not
+// include that partition, so the transaction coordinator is first asked whether it does (KIP-890). From
+// version 5 on, the same call adds the partition to the transaction.
 func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest) {
 	cs := &n.cluster.coordinators
 	groups := cs.byRoute(api.GroupCoordinator)
 	fail := func(err error) { n.reply(r.Caller, failedTxnOffsetCommit(req, err, n.Image())) }
-	// A request that can commit nothing fails here, so that it does not begin a transaction. The error
-	// below is reported only for existing partitions; the others get their own.
+	// A request with an empty group id, or without any existing partition, fails before the verification,
+	// which could begin a transaction. fail reports an unknown partition as such, so the client sees
+	// INVALID_GROUP_ID only in the first case.
 	if req.Group == "" || !commitsAnything(req, n.Image()) {
 		fail(wire.ErrInvalidGroupID)
 		return
@@ -38,8 +41,8 @@ func handleTxnOffsetCommit(n *Node, r *Request, req *kmsg.TxnOffsetCommitRequest
 	}
 	p := transaction.Partition{Topic: groups.Topic(), Index: shard.Log.Partition}
 	owner := transaction.Producer{ID: record.ProducerID(req.ProducerID), Epoch: record.ProducerEpoch(req.ProducerEpoch)}
-	// before and now are the producer's state in that partition at the start and the end of the
-	// verification. verified is called with the verification's result.
+	// The verification is asynchronous, and ends with a call of verified. before and now are the producer's
+	// state in the partition at its start and its end.
 	before := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)
 	verified := func(err error) {
 		now := n.table.ProducerStatus(p.Topic, p.Index, owner.ID)

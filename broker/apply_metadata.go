@@ -10,8 +10,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// This file applies committed metadata to the node's components. The image is the current metadata, a
-// delta is one change to it, and the table (n.table) holds the local replicas.
+// This file applies committed metadata to the node's components. The image is the current metadata, and a
+// delta is one change to it. joined applies the whole image once at startup, and applyDelta applies each
+// later change.
+//
+// Two components hold the local replicas. The data directories (n.dirs) have the logs that were found on disk
+// and are not open yet, and choose each replica's directory. The partition table (n.table) has the open
+// replicas. assign moves a replica from the first to the second. A replica whose directory cannot be
+// determined yet waits in n.dirs, until assignWaiting tries again.
 
 // joined starts serving once the image contains this process's registration. It runs again
 // after each new registration, but only the first call opens the local replicas.
@@ -24,16 +30,18 @@ func (n *Node) joined() {
 		n.applyBrokerConfig()
 		n.table.SetImage(c.image())
 		n.observeLevel()
-		// After a salvage, a log may be missing altogether. Mark it as damaged if it was the partition's
-		// only copy, so that it is not opened as an empty log.
+		// If a corrupt directory has been rebuilt by pawl recover logs, whole logs may be missing from it. A
+		// missing log that was its partition's only copy is marked as damaged, so that it stays offline
+		// instead of being opened empty.
 		n.dirs.MarkMissingLogs(c.image())
 		for p := range c.image().PartitionsOf(n.cfg.ID) {
 			n.assign(p)
 		}
-		// Strays are the logs of deleted topics, and of replicas that have left this node.
+		// Delete the logs of deleted topics, and of replicas that have left this node.
 		n.dirs.DropStrays(c.image())
 		n.dirs.ImageChanged()
-		// A cluster in which no broker has ever restarted is new, not upgraded, and needs no such advice.
+		// Advise an upgrade if the feature level is too low for several data directories. A cluster in which
+		// no broker has ever restarted is new, and needs no such advice.
 		if len(n.dirs.All) > 1 && c.image().FeatureLevel() < metadata.LevelLogDirs && !c.image().NeverRestarted() {
 			n.log(slog.LevelWarn, "the directories after the first get no replicas until the feature level is raised; run pawl cluster upgrade",
 				slog.Int("needed", int(metadata.LevelLogDirs)))
@@ -161,10 +169,10 @@ func (n *Node) assign(p *metadata.Partition) {
 	}
 	minISR := image.EffectiveMinISR(p)
 	if len(p.ELR) > 0 {
-		// When several deltas are applied together, the image may already have a lower
-		// min.insync.replicas than it had when p was written. Eligible leader replicas (ELR) must have
-		// all committed records, so keep the minimum above the ISR size, which prevents any commit
-		// without them.
+		// The eligible leader replicas (ELR) are outside the ISR but must have all committed records, so a
+		// partition that has any must not commit. That normally follows from its ISR being below
+		// min.insync.replicas. But when several deltas are applied together, the image may be newer than p
+		// and have a lower minimum. Keep the minimum above the ISR size in that case too.
 		minISR = max(minISR, len(p.ISR)+1)
 	}
 	n.table.Assign(partition.Assignment{Topic: n.partitionTopic(t), Partition: p, MinISR: minISR, Dir: dir}, recovered, n.moment(), &n.out)

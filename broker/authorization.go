@@ -15,8 +15,13 @@ import (
 
 // authorization enforces the ACLs of the node's committed metadata.
 //
-// A request for the controller is checked twice: by the broker, in case the controller has
-// no authorizer, and by the controller, whose ACLs are current.
+// A request may list several entries, such as topics, of which the client may access only some. admit runs
+// before the handler, and narrows the request to the allowed entries. finish runs after the handler, and adds
+// an error to the response for each entry that admit removed. Fetch is the exception: it can outlast a change
+// of the ACLs, so the partition table calls mayFetch for each read.
+//
+// A request for the controller is checked twice: by the broker, in case the controller has no authorizer, and
+// by the controller, whose ACLs are current.
 type authorization struct {
 	node    *Node
 	enabled bool
@@ -79,7 +84,8 @@ func (z *authorization) admit(a *api.API, r *Request) bool {
 	if d.Denial != (apiauth.Permission{}) {
 		z.noteDenial(client, a.Key, d.Denial)
 	}
-	// A handler may submit its narrowed request again, so keep the edits of earlier checks. They run last.
+	// A handler may dispatch its narrowed request again, which admit then checks a second time. The edits of
+	// the first check must still be applied, after those of the second.
 	if d.Edits != nil {
 		z.edits[r.Caller] = append(d.Edits, z.edits[r.Caller]...)
 	}

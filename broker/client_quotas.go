@@ -20,14 +20,23 @@ const (
 // fetchPartitionBytes is about what a partition adds to a Fetch response besides its records.
 const fetchPartitionBytes = 40
 
-// clientQuotas charges requests to their clients' quotas. A client in debt gets its response
-// at once, with a throttle time for which its connection is muted (KIP-219).
-// The debt is the time that the quota needs to make up for the client's excess usage.
+// clientQuotas enforces the client quotas: on produced bytes, fetched bytes, request time, and controller
+// mutations (created and deleted partitions).
+//
+// A client has an account for each of its quotas, to which its usage is charged. Usage beyond the quota puts
+// the account in debt. The debt is a duration: how long the client must pause to be within its quota again.
+// Unused quota is saved up, to a limit called the burst.
+//
+// charge meters a request when it arrives, and finish meters its response. A client in debt still gets the
+// response at once, but with the debt as its throttle time, for which its connection is muted (KIP-219).
+//
+// The mutation quota is applied by the controller, through mutationLimit. The broker that forwarded the
+// request finds the resulting throttle time in the controller's response.
 type clientQuotas struct {
 	node    *Node
 	clients quota.Clients
-	// maxFetchDebt is the debt beyond which fetches return no records, which stops clients
-	// that reconnect instead of waiting.
+	// maxFetchDebt is the debt beyond which fetches return no records. Without it, a client could evade its
+	// quota by reconnecting whenever its connection is muted.
 	maxFetchDebt time.Duration
 	pending      map[Caller]meteredRequest
 	throttled    [quota.Kinds]ThrottleStats
@@ -43,10 +52,9 @@ type meteredRequest struct {
 	mutationDebt time.Duration // debt of the controller mutation quota, returned as throttle time
 }
 
-// init derives the limits from the quota window settings. A quota's burst is how much unused time an idle
-// client may save up.
+// init derives the bursts and maxFetchDebt from Kafka's quota window settings.
 func (q *clientQuotas) init(n *Node) {
-	// seconds multiplies settings, up to a day.
+	// seconds returns the product of the named settings as a number of seconds, capped at a day.
 	seconds := func(names ...string) time.Duration {
 		product := int64(1)
 		for _, name := range names {
@@ -103,8 +111,8 @@ func (q *clientQuotas) charge(r *Request) {
 	case *kmsg.ProduceRequest:
 		accounts[quota.Produce].Charge(r.Size, now)
 	case *kmsg.FetchRequest:
-		// Fetched bytes are charged with the response. Here the response is limited to one burst, or with
-		// Throttled to no records at all.
+		// The fetched bytes are not known yet, so finish charges them. Here the response is only limited: to
+		// the bytes of one burst, or with Throttled to no records at all.
 		if a := accounts[quota.Fetch]; a != nil {
 			limited := *body
 			limited.MaxBytes = int32(min(int64(body.MaxBytes), a.BurstUnits()))

@@ -13,26 +13,29 @@ import (
 
 // cluster holds the components that deal with other nodes, and their pending output.
 type cluster struct {
-	// office runs the metadata log and, on its Raft leader, the controller. It is nil during recovery.
+	// office is the controller runtime: it runs the metadata log and, while this node is the Raft leader, the
+	// controller. It is nil until the node has recovered its data directories.
 	office       *office.Office
-	member       *membership.Member
-	forward      *forward.Table
-	fetcher      *fetcher.Fetcher
-	coordinators coordinators
+	member       *membership.Member // registers this broker and sends its heartbeats
+	forward      *forward.Table     // sends requests to the active controller
+	fetcher      *fetcher.Fetcher   // fetches the partitions that this node follows
+	coordinators coordinators       // hosts the group and transaction coordinators
 	transactions transactions
 
-	// Each component appends to its Out, and its flush method drains it.
+	// The first four components above queue their output here, and Node.flushComponents acts on it.
 	officeOut  office.Out
 	memberOut  membership.Out
 	forwardOut forward.Out
 	fetcherOut fetcher.Out
 
-	progress          progressQueue
+	progress          progressQueue            // synced offsets that this follower has yet to report to leaders
 	pendingISRChanges partition.Alterations    // AlterPartition requests in flight
 	knownPeers        membership.Acquaintances // addresses of nodes that may not be registered
 
-	partitionsOpen bool     // the node has joined, and the table follows the image from then on
-	joinRecords    [][]byte // being saved in place of a superseded metadata log, or nil
+	partitionsOpen bool // the local replicas are open, and each metadata change is applied to them
+	// joinRecords is nil unless the node is giving up its metadata quorum to join a recovered one. It then
+	// holds the records that are being written in place of the metadata log.
+	joinRecords [][]byte
 
 	broker metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
 

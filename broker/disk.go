@@ -13,11 +13,17 @@ import (
 )
 
 // This file submits disk jobs to the data directories and dispatches their results.
+//
+// Each directory (n.dirs.All) runs its own jobs. Directory 0 has the metadata log, so its failure stops the
+// node. The failure of any other takes only that directory and its replicas offline, unless it was the last
+// one for replicas.
 
-// submit hands the partition table's jobs to their directories; job.Unwrap separates a job from the index
-// of its directory. A follower produces appends and log start changes (job.RaiseStart) in alternation.
-// Within such a run, submit sends all appends first, so that each kind of job can share one sync. Any other
-// job ends the run.
+// submit hands the partition table's jobs to their directories. Each job comes wrapped with the index of its
+// directory.
+//
+// A follower alternates between appends and increases of the log start offset (job.RaiseStart). Consecutive
+// jobs of one kind can share a sync, so submit holds the increases back until the appends around them have
+// been submitted. It never moves a job past one of a third kind.
 func (n *Node) submit(jobs []job.Job) {
 	var raises []job.Job
 	submitRaises := func() {
@@ -47,8 +53,8 @@ func (n *Node) submit(jobs []job.Job) {
 // retried.
 func (n *Node) jobDone(res job.Result) {
 	d := n.dirs.All[res.Dir]
-	// The directory sees every result first. The advise functions add the operator's next step to the
-	// error. failDir may stop the node.
+	// The directory sees every result first. If the error reports corruption, the two advise functions add
+	// how the operator can recover from it. failDir may stop the node.
 	if d.Done(&res); res.Fatal() && d.Online() {
 		if n.failDir(d, fmt.Errorf("%v: %w", res.Job, adviseMetadataLoss(adviseSalvage(res, d.Path)))); n.phase == stopped {
 			return
@@ -63,8 +69,9 @@ func (n *Node) jobDone(res job.Result) {
 	case job.Load:
 		n.cluster.coordinators.loadDone(res)
 	case job.SaveQuorum:
-		// A write to the metadata log. If it was the one with which the node leaves a superseded quorum,
-		// leftQuorum stops the node. Any other result goes to the quorum.
+		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
+		// with which the node gives up its quorum to join a recovered one. leftQuorum recognizes that write,
+		// and stops the node for a restart.
 		if !n.leftQuorum(j, res.Err) {
 			n.quorumSaved(res.Err)
 		}
@@ -76,8 +83,9 @@ func (n *Node) jobDone(res job.Result) {
 			n.stop(nil)
 		}
 	case job.Space:
-		// A measurement of free space, which also reveals that a directory was removed. Writes to its open
-		// files would still succeed, and be lost. Directory 0, which has the metadata log, is exempt.
+		// A measurement of free space. It fails if the directory has been removed, which writes do not
+		// reveal: they still succeed on the open files, and are lost. Such a directory is taken offline,
+		// unless it is directory 0.
 		if errors.Is(res.Err, fs.ErrNotExist) && d.Index > 0 && d.Online() {
 			if n.failDir(d, res.Err); n.phase == stopped {
 				return
@@ -116,8 +124,8 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 		return
 	}
 	assert.Reached("broker: data directory taken offline")
-	// dirs.Close lists each closed replica as waiting for a directory, and assignWaiting revisits that
-	// list.
+	// Each closed replica now waits for a directory in n.dirs. assignWaiting, below, opens those that can
+	// have one.
 	for _, id := range n.table.CloseDir(d.Index, n.moment(), &n.out) {
 		n.dirs.Close(id)
 	}

@@ -109,23 +109,27 @@ func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) erro
 			return err
 		}
 	}
-	// change completes the reassignment if it already can, and elects a leader if necessary. It returns nil
-	// if the partition's state stays the same.
+	// The reassignment may complete in this same change, if all target replicas are already in sync.
 	if q := b.change(p, b.withReassignment(p, target), online); q != nil {
 		return b.add(q)
 	}
 	return nil
 }
 
-// withReassignment returns p with a reassignment to target in progress, as input for draft.change. A
-// replica that an earlier reassignment was adding and that is not in target is abandoned. It is kept for
-// now, in both Adding and Removing, if it may have been the leader recently. All abandoned ISR and ELR
-// members are kept if too few other replicas have all committed records.
+// withReassignment returns p with a reassignment to target in progress, as the requested state for
+// draft.change.
+//
+// If p is already being reassigned, a replica that it was adding and that is not in target is abandoned. An
+// abandoned replica is normally removed at once. It is kept for now, and listed in both Adding and Removing,
+// in two cases:
+//
+//   - It is in the ISR and unfenced, so it may have led recently and may still serve reads.
+//   - It is in the ISR or the ELR, and without the abandoned replicas fewer than min.insync.replicas would
+//     have all committed records.
 func (d *draft) withReassignment(p *metadata.Partition, target []metadata.NodeID) metadata.Partition {
 	q, before := *p, originalReplicas(p)
 	adding, removing := without(target, before), without(before, target)
-	// gone starts as all abandoned replicas, and ends as those that are removed at once. One that is in the
-	// ISR and unfenced may have led recently.
+	// gone starts as all abandoned replicas, and ends as those that are not kept.
 	gone := without(p.Replicas, slices.Concat(target, removing))
 	kept := slices.DeleteFunc(intersect(gone, p.ISR), func(n metadata.NodeID) bool { return !d.unfenced(n) })
 	if belowMinISRWithout(d.image, p, gone, target) {

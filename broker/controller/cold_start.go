@@ -7,23 +7,29 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// After a crash of all nodes the image still has every broker as active. Brokers that were
-// fenced one by one would leave ISRs that are large enough to commit, and so stop being
-// eligible although they have every record. A controller whose own broker has restarted
-// therefore waits until each other broker has sent a heartbeat or timed out, and then fences
-// all the dead processes together, its own predecessor included.
+// This file handles a cold start: the restart of a cluster after all its nodes have crashed.
+//
+// The image then still shows every broker as unfenced and in sync. Suppose that the controller fenced the
+// dead processes one at a time. The first could leave ISRs that still meet min.insync.replicas, so it would
+// not join their ELRs, and could not be elected although it has every record.
+//
+// A controller whose own broker has restarted therefore suspects a cold start. It postpones that broker's
+// registration, and fences no broker, until each of the others has sent a heartbeat or timed out.
+// Sessions.Expired then returns all the dead processes together, including the previous process of the
+// controller's own node.
 
-// Postpones reports whether req is the registration of the controller's own broker and must wait until the
-// other brokers have sent a heartbeat or timed out. The broker retries it. For such a registration,
-// Postpones also stores its result in s.coldStart, which delays fencing; see earliestFence.
+// Postpones reports whether req is a registration of the controller's own broker that must wait because of a
+// cold start. The broker retries such a registration. Each attempt sets s.coldStart to the result, which
+// begins or ends the cold start.
 func (s *Sessions) Postpones(m metadata.Image, req kmsg.Request) bool {
 	r, ok := req.(*kmsg.BrokerRegistrationRequest)
 	if !ok || metadata.NodeID(r.BrokerID) != s.cfg.Node {
 		return false
 	}
 	old, ok := m.Broker(s.cfg.Node)
-	// Wait if the controller's previous process is still unfenced, some broker's fate is unknown, and
-	// there is an ISR in which the order of fencing matters.
+	// It is a cold start if this node's previous process is still unfenced, some other broker is not known to
+	// be alive, and this node has a partition with several ISR members, for which the order of fencing
+	// matters.
 	s.coldStart = ok && !old.Fenced && old.Incarnation != r.IncarnationID && m.FeatureLevel() >= metadata.LevelRecovery &&
 		s.silentUntil() != 0 && sharesAnISR(m, s.cfg.Node)
 	return s.coldStart
@@ -40,8 +46,8 @@ func (s *Sessions) silentUntil() (at clock.Instant) {
 	return at
 }
 
-// earliestFence returns the time before which no broker is fenced. It is 0 except during a cold start,
-// that is, while Postpones holds back the controller's own registration.
+// earliestFence returns the time before which no broker is fenced. During a cold start, that is when the last
+// silent broker times out. Otherwise it is 0.
 func (s *Sessions) earliestFence() clock.Instant {
 	if !s.coldStart {
 		return 0

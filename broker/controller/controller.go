@@ -14,6 +14,27 @@
 // The methods of View are the read-only handlers, such as Metadata and
 // DescribeConfigs. Every broker runs them on its own image.
 //
+// A handler collects its records in one of three types, each of which has the scratch image. A draft applies
+// every record as it is added, and its records commit atomically. A batch is a draft for thousands of
+// independent partition changes, which it applies together at the end. A sequence is for records that need
+// not commit atomically, and so are ordered to make any prefix safe. Its preview method applies a record to
+// the scratch image without collecting it.
+//
+// The package uses these terms:
+//
+//   - A broker is active if it is registered, unfenced and not shutting down. It is cordoned if the operator
+//     has closed it to new replicas.
+//   - A lease is the period after a heartbeat response in which the controller promises not to fence the
+//     broker. The broker serves reads under it, so a leader that has been replaced may go on serving them
+//     until its lease expires.
+//   - The ELR of a partition holds its eligible leader replicas (KIP-966): those outside the ISR that still
+//     have all committed records.
+//   - A partition change (draft.change, sequence.addChange) takes a partition and its requested state, elects
+//     a leader, and yields a record unless nothing changes. The usual election mode, online, keeps the
+//     current leader if it can still lead.
+//   - A planned move is a metadata record that queues a reassignment. The plan is the set of all planned
+//     moves.
+//
 // Source: KIP-500, KIP-631.
 package controller
 

@@ -40,7 +40,6 @@ func init() { handle((*Controller).Heartbeat) }
 func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatRequest) Result {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.Version = req.Version
-	// The sequence collects the records of the decision.
 	s := c.sequence(m)
 	b, err := registered(m, req.BrokerID, req.BrokerEpoch)
 	if err != nil {
@@ -52,9 +51,9 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 	// pawl's brokers report lost logs and the state of their data directories in tagged fields.
 	damaged, ok := damagedLogs(&req.UnknownTags)
 	dirs, dirsOK := dirReport(m, &req.UnknownTags)
-	// One heartbeat causes at most one of these transitions. The broker repeats its reports and requests in
-	// the next heartbeat, so the others are only delayed. applyDirReport and controlledShutdown add records
-	// as they are evaluated.
+	// The first case that applies decides, so one heartbeat causes at most one transition. The broker repeats
+	// its reports and requests in the next heartbeat, so the other transitions are only delayed. Two cases do
+	// their work in the condition: applyDirReport and controlledShutdown add records to s.
 	switch {
 	case !ok || !dirsOK:
 		resp.ErrorCode = wire.Code(metadata.ErrInvalidRequest)
@@ -77,8 +76,8 @@ func (c *Controller) Heartbeat(m metadata.Image, req *kmsg.BrokerHeartbeatReques
 		s.fence(b.Node)
 		resp.IsFenced, resp.ShouldShutdown = true, req.WantShutdown
 	}
-	// In every case, store any change of the broker's listeners or role, and clear its stale-address
-	// mark.
+	// In every case, store any change of the broker's listeners or role. The heartbeat also proves that the
+	// broker belongs to this cluster, so its address is no longer marked as stale.
 	recordListeners(s, b.Node, &req.UnknownTags)
 	recordRole(s, b.Node, &req.UnknownTags)
 	confirmAddress(s, b.Node)
@@ -115,8 +114,8 @@ func (s *sequence) removeLostReplicas(n metadata.NodeID, logs []wire.DamagedLog)
 		seen[l] = true
 		to := *p
 		to.ISR, to.ELR = without(p.ISR, self), without(p.ELR, self)
-		// Elect another leader if n led. Naming n as incomplete, with a lost log, keeps it from joining the
-		// ELR as a replica that leaves the ISR otherwise would.
+		// A replica that leaves the ISR normally joins the ELR. Declaring n incomplete, with a lost log,
+		// prevents that. The change also elects another leader if n led.
 		s.addChange(p, to, online, incompleteReplica{n, true})
 	}
 }

@@ -29,9 +29,9 @@ func setByNode(c metadata.Config) bool {
 	return c.Name == metadata.RoleConfig || c.Name == listeners.Config || c.Name == metadata.StaleAddressConfig
 }
 
-// checkConnectionLimits rejects config records after which the connection limits would admit no client. If
-// the limits are invalid even before the records, it accepts them. On returns a node's effective
-// configuration in an image.
+// checkConnectionLimits rejects a change of broker configs after which the connection limits would admit no
+// client. It checks the node's effective configuration (Broker.On) before and after the records. If the
+// limits were invalid already, the records are not the cause, and it accepts them.
 func checkConnectionLimits(d *draft, node metadata.NodeID, records []metadata.Record) error {
 	if len(records) == 0 || d.cfg.Broker.On(d.image, node).CheckConnectionLimits() != nil {
 		return nil // a value that an older release stored does not block other changes
@@ -53,9 +53,10 @@ func (v *View) address(b *metadata.Broker) (host string, port int32) {
 	return host, port
 }
 
-// hasListener reports whether clients may be told about a broker: it must have the caller's listener. An
-// unfenced broker is also hidden while its registered address is marked as stale, since another server
-// may now have that address. Clients do not connect to a fenced broker.
+// hasListener reports whether a response may name a broker. The broker must have the listener that the client
+// used. Its address must also not be marked as stale, which it is from the time that the controller starts at
+// a new address until the broker contacts it: the cluster may be a copy, and the address may lead to the
+// original. The mark does not matter for a fenced broker, to which clients do not connect.
 func (v *View) hasListener(node metadata.NodeID) bool {
 	if b, ok := v.Image.Broker(node); ok && !b.Fenced && v.Image.StaleAddress(b) {
 		return false

@@ -25,12 +25,14 @@ import (
 //
 // Source: KIP-858.
 
-// A report is a tagged field of a broker's registration or heartbeat. It has the states of the broker's
-// data directories, the assignments of replicas to directories that the broker asks for, and the version of
-// the LogDirs record that it is based on.
+// A broker sends a report as a tagged field of its registration and heartbeats. The report has three parts:
 //
-// A sequence collects the records of one decision. Its preview method applies records to its image without
-// adding them, so that the elections in addChange see their effect.
+//   - the state of each of the broker's data directories. The controller stores these in the broker's LogDirs
+//     record, which has a version;
+//   - assignments, each of which asks to place one replica in a directory. The controller stores each in a
+//     ReplicaDir record;
+//   - the version of the LogDirs record that the broker had when it made the report, by which the controller
+//     recognizes a delayed report.
 
 // dirReport returns the report in a request, or nil if there is none or the feature level does not
 // allow one. It returns false if the tag is malformed.
@@ -62,19 +64,27 @@ func dirsVersion(dirs *metadata.LogDirs) int64 {
 	return dirs.Version
 }
 
-// applyDirReport adds the records for a heartbeat's report, and reports whether there are any. It ignores a
-// report that is based on another version or has an invalid assignment. The sequence must be empty.
+// applyDirReport adds the records for a heartbeat's report to s, which must be empty, and reports whether it
+// added any. It ignores a report that has another version than the image, or an invalid assignment.
 //
-// Assignments come first, so that a replica which has moved out of a directory is unaffected by its
-// failure. The new states come last: if only the first batches are committed, the broker repeats them.
+// The records may commit in several batches, so their order matters:
+//
+//   - First comes a LogDirs record with a new version, so that the report cannot be applied twice. A report
+//     that only changes states needs none.
+//   - The partition changes and the assignments follow.
+//   - Last comes a LogDirs record with the new states of the directories. If it does not commit, the image
+//     still has the old states, so the broker reports the new ones again.
+//
+// The partition changes are computed with all assignments and new states in the scratch image, so a replica
+// that has moved out of a directory is unaffected by that directory's failure.
 func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) bool {
 	old := s.image.LogDirs(node)
 	if r == nil || r.Version != dirsVersion(old) || !s.validAssignments(node, r) {
 		return false
 	}
 	before, version := s.image, r.Version
-	// First record: a new version, so that this report cannot be applied twice. It keeps the old states
-	// of the directories, if there are any.
+	// The first LogDirs record keeps the old states. A node without such a record has none, and gets the
+	// reported states here.
 	if old == nil || len(r.Assignments) > 0 {
 		version++
 		first := &metadata.LogDirs{Node: node, Version: version, Dirs: r.Dirs}
@@ -94,7 +104,8 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 		assigned[p] = &metadata.ReplicaDir{Node: node, Topic: a.Topic, Index: a.Index, Dir: a.Dir}
 		affected, previews = append(affected, p), append(previews, assigned[p])
 	}
-	// Last record: the new states of the directories, which may affect every replica of the node.
+	// The last LogDirs record is needed only if a state has changed, which may affect every replica of the
+	// node.
 	var last []metadata.Record
 	if old != nil && !slices.Equal(old.Dirs, r.Dirs) {
 		last = []metadata.Record{&metadata.LogDirs{Node: node, Version: version + 1, Dirs: r.Dirs}}
@@ -103,8 +114,9 @@ func (s *sequence) applyDirReport(node metadata.NodeID, r *dirreport.Report) boo
 	s.preview(append(previews, last...)...)
 	// Add the change of each partition, followed by its assignment.
 	for _, p := range affected {
-		// An offline replica that gets another directory starts empty, so its log counts as lost. Otherwise
-		// a change is needed only if the replica is now offline, or if the leader has no space.
+		// An offline replica that is assigned another directory starts empty there. It therefore leaves the
+		// ELR, and is declared incomplete with a lost log, so that no election picks it. Any other partition
+		// needs a change only if the node's replica is now offline, or if the leader has no space.
 		if to := *p; assigned[p] != nil && before.Offline(node, p) {
 			assert.Reached("controller: offline replica starts empty in another directory")
 			to.ELR = without(p.ELR, []metadata.NodeID{node})

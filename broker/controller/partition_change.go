@@ -7,10 +7,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// This file computes partition state changes and leader elections. The ELR is the set of eligible leader
-// replicas (KIP-966): replicas outside the ISR that still have all committed records. "The minimum" is
-// min.insync.replicas. A leader serves reads under a lease, so an unfenced broker may go on serving a
-// partition for a while after it has lost the leadership.
+// This file computes the next state of a partition, which includes electing its leader. Throughout, p is the
+// current state and to is the state under construction. "The minimum" is min.insync.replicas.
+//
+// Besides the ISR, a partition has these lists of replicas:
+//
+//   - ELR: the eligible leader replicas (KIP-966), which are outside the ISR but have all committed records.
+//   - Restarted: the ELR members whose process has restarted, so that their files may have lost records. If
+//     the ELR has several members, a restarted one is elected only after their logs have been compared,
+//     unless an unclean election is allowed.
+//   - LastKnownELR: while there is no leader, the best candidates for an unclean election. It normally holds
+//     just the last leader.
+//   - Adding and Removing: the replicas that a reassignment adds and removes. The target replicas are those
+//     that remain afterwards.
+//
+// An unfenced broker may go on serving reads under its lease for a while after it has lost the leadership.
+// For that time it must stay in the ISR, so that nothing commits without it.
 
 // election is the type of a leader election.
 type election uint8
@@ -67,9 +79,9 @@ func nodesOf(all []incompleteReplica, onlyLost bool) (nodes []metadata.NodeID) {
 //
 // Source: KIP-497, KIP-704, KIP-841, KIP-966.
 func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode election, incomplete ...incompleteReplica) *metadata.Partition {
-	// Step 1: settle the replicas and the ISR. leaving is set to the current leader if a reassignment
-	// removes it while it may still serve reads. It then stays a replica for now, and another leader is
-	// elected.
+	// Step 1: decide the replicas and the ISR. A leader that a reassignment removes cannot be dropped while
+	// it may serve reads. Each of the three cases below that finds such a leader stores it in leaving: it
+	// stays a replica for now, and step 2 prefers any other leader.
 	leaving := metadata.NoNode
 	to.ISR = d.withoutOffline(p, to.ISR)
 	// If all target replicas are in sync, the reassignment completes now, provided that it removes no
@@ -109,8 +121,8 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 		to.ELR = nil
 	}
 	to.Restarted = intersect(to.ELR, to.Restarted) // only ELR members are marked as restarted
-	// Step 3: LastKnownELR names the best candidates for an unclean election while there is no leader. It
-	// starts as the last leader, and never includes a replica whose log is lost.
+	// Step 3: update LastKnownELR. It is set to the last leader when the partition becomes leaderless, and
+	// never includes a replica whose log is lost.
 	switch {
 	case leader != metadata.NoNode:
 		to.LastKnownELR = nil
@@ -139,10 +151,13 @@ func (d *draft) change(p *metadata.Partition, to metadata.Partition, mode electi
 	return &to
 }
 
-// elect returns the new leader, or NoNode, and whether it may lack committed
-// records. It picks the leaving broker only as a last resort. A broker with a full
-// disk leads only if no replica that is staying can. A demoted (degrading) broker is the last choice
-// among those with space, but keeps what it leads: package demotion paces those moves.
+// elect returns the new leader, or NoNode, and whether it may lack committed records. leaving is the current
+// leader if a reassignment is removing it, and otherwise NoNode. It is chosen only if no other replica with
+// all committed records can lead.
+//
+// A replica whose disk is full is chosen only if no target replica with space can lead. Among those with
+// space, the last choice is the demoted broker, whose disk or network is degrading. That broker keeps the
+// partitions that it already leads, because package demotion moves those gradually.
 func (d *draft) elect(p, to *metadata.Partition, mode election, leaving metadata.NodeID) (leader metadata.NodeID, wasUnclean bool) {
 	// Three tests of increasing strictness. An electable replica is on an active broker, is not offline,
 	// and has all committed records: it is in the ISR or, if that is empty, in the ELR and needs no
@@ -198,7 +213,9 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode election) (metadata
 	t, ok := d.image.TopicByID(p.Topic)
 	assert.That(ok, "controller: partition without a topic")
 	cfg := t.Config(d.broker())
-	// all is set if any replica may be elected. An ELR member that is also the last leader comes first.
+	// all is set if the operator or the topic allows an unclean election. An ELR member that elect has passed
+	// over normally just awaits the comparison of logs, so it is the best choice, above all if it was the
+	// last leader.
 	all := mode == unclean || mode == online && cfg.UncleanLeaderAllowed
 	for _, n := range slices.Concat(intersect(p.LastKnownELR, to.ELR), to.ELR) {
 		if all && mayLead(d.image, p, n) { // it awaits a log comparison and is probably complete

@@ -8,8 +8,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// A reassignment cannot complete while one of its target replicas is on an unregistered node,
-// so a plan that an operator has asked for replaces such replicas.
+// A node that has been unregistered stays in the replica lists of its partitions. A reassignment that keeps
+// such a replica can never complete, because the replica never gets in sync. The rebalances and drains that
+// an operator requests therefore also plan to move the replicas off unregistered nodes.
+//
+// A planning (plan.go) is the planner's input: pl.nodes and pl.partitions. Its plan method runs the planner,
+// and adds a planned move to pl.records for each partition that must change.
 
 // drainUnregistered finds the unregistered nodes that hold a replica of a partition for which affected is
 // true, and returns them. It marks them as draining in the planner's input, so that the plan moves all
@@ -29,9 +33,9 @@ func (pl *planning) drainUnregistered(affected func(*balance.Partition) bool) (n
 	return nodes
 }
 
-// even plans a rebalance that evens out the load and moves replicas off unregistered nodes. Such a
-// replica stays where it is if no other node can take it. That is an error only if the plan is otherwise
-// empty.
+// even plans a rebalance that evens out the load and moves replicas off unregistered nodes. A replica that no
+// other node can take stays where it is. If there is an unregistered node and nothing at all can move, even
+// returns an error, so that the operator does not take the cluster for balanced.
 func (pl *planning) even() error {
 	unregistered := pl.drainUnregistered(func(*balance.Partition) bool { return true })
 	some := len(unregistered) > 0

@@ -6,9 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// This file has the decisions that the active controller makes on a timer, without a request. Each
-// collects its records in a sequence. addChange(p, to, mode) adds the record that takes p to the state to
-// after a leader election: preferred favours the first replica, and online the current leader.
+// This file has four independent decisions that the active controller makes on a timer, without a request.
+// Controller.Due calls them.
 
 // maxChangesPerRound limits the partition changes of one round of preferred elections, as
 // in Kafka, and of one round of planned moves.
@@ -44,10 +43,11 @@ func (c *Controller) Mend(m metadata.Image) Result {
 	return s.result(nil)
 }
 
-// Adopt publishes the controller's static min.insync.replicas in the metadata, because all nodes must use
-// the same value. If the minimum drops, it first clears the eligible leader replicas (ELR) of the
-// partitions whose ISR meets the new minimum, since those partitions can then commit records that the ELR
-// lacks.
+// Adopt copies min.insync.replicas from the controller's static configuration to the metadata, because all
+// nodes must use the same value.
+//
+// A lower value lets some partitions commit records again, which the members of their ELRs will lack. Those
+// ELRs are therefore cleared before the value is stored.
 func (c *Controller) Adopt(m metadata.Image) Result {
 	const name = "min.insync.replicas"
 	value, set := c.cfg.Broker.Given(name)
@@ -69,8 +69,8 @@ func (c *Controller) Adopt(m metadata.Image) Result {
 	return s.result(nil)
 }
 
-// Finish completes the reassignments, and removes the abandoned replicas, that were
-// waiting for a former leader's lease to expire. partitions comes from
+// Finish continues the reassignments that were waiting for a former leader's lease to expire. It completes
+// each, or drops the replicas that a cancelled or replaced reassignment was adding. partitions comes from
 // Sessions.HandedOver.
 func (c *Controller) Finish(m metadata.Image, partitions []*metadata.Partition) Result {
 	s := c.sequence(m)

@@ -27,19 +27,19 @@ import (
 //     (KAFKA-16952).
 //   - A broker starts fenced, until it has replayed its registration. The controller's
 //     own broker starts unfenced.
-//   - Acknowledged records are synced, so a replica stays an eligible leader however its
-//     process ended (KIP-966). It is marked as restarted, because its files may have been
-//     truncated or restored from a backup.
-//   - A replica is not eligible if the broker reports its log as corrupt, if the broker
-//     has a different data directory (KAFKA-14139), or if the topic has pawl.flush=os and
-//     the shutdown was unclean. A shutdown was unclean if the request's previous broker
-//     epoch is not the registered one (KAFKA-15586).
-//   - With several data directories, "different" refers to the first; see log_dirs.go for the others.
-//   - A partition with a single replica keeps its leader even if the log is corrupt,
-//     since there is no alternative. That does not apply to a different data directory.
-//   - However, a leader exposes unsynced records to its followers, and with pawl.flush=os
-//     to consumers. A process that may have lost such records must not lead in the same
-//     leader epoch, in which it would write different records at their offsets.
+//   - A replica that leaves the ISR may join the ELR however its process ended, because acknowledged records
+//     are synced (KIP-966). It is marked as restarted, since its files may have been truncated or restored
+//     from a backup.
+//   - A replica may lack committed records, and so is kept out of the ELR, in three cases. The broker reports
+//     its log as corrupt. Or the log was in the broker's first data directory, and that has been replaced
+//     (KAFKA-14139); log_dirs.go covers the other directories. Or the topic has pawl.flush=os, which
+//     acknowledges records without a sync, and the shutdown was unclean. A shutdown was unclean if the
+//     request's previous broker epoch is not the registered one (KAFKA-15586).
+//   - The only replica of a partition stays its leader even if its log is corrupt, since there is no
+//     alternative. It does not stay the leader if its directory has been replaced.
+//   - In a partition with followers, or after an unclean shutdown with pawl.flush=os, a restarted leader
+//     never continues its leader epoch. Followers or consumers may have seen unsynced records that it has
+//     lost, and it would write different records at their offsets.
 //
 // Source: KIP-631, KIP-858 (directories), KIP-966.
 
@@ -70,8 +70,9 @@ func (c *Controller) RegisterBroker(m metadata.Image, req *kmsg.BrokerRegistrati
 	if err != nil {
 		resp.ErrorCode, resp.BrokerEpoch = wire.Code(err), -1
 	} else {
-		// Store the listeners and role. If the controller has moved, mark the other nodes' addresses as
-		// stale; this node's is current.
+		// Store the broker's listeners and role. A controller that runs at a new address may belong to a copy
+		// of the cluster, so it marks the registered addresses of the other nodes as stale, which hides them
+		// from clients. The address in this registration is current, so its mark is removed.
 		recordListeners(s, r.Node, &req.UnknownTags)
 		recordRole(s, r.Node, &req.UnknownTags)
 		markStaleAddresses(s, m, r.Node)
@@ -162,12 +163,15 @@ func (s *sequence) register(r *registration) (int64, error) {
 
 // replace adds the records that register a new process in place of old, which is nil for a new broker. It
 // sets r.Epoch to the new broker epoch.
+//
+// The records are the registration, the broker's data directories, and the partition changes that take away
+// the old process's leaderships. Only a prefix of them may commit, so the partition changes precede the
+// registration: otherwise the new process could inherit a leadership that it must not have.
 func (s *sequence) replace(r *registration, old *metadata.Broker) {
 	b := r.RegisterBroker
 	b.Epoch, b.Fenced = s.image.NextBrokerEpoch(), true
 	r.Epoch = b.Epoch
-	// preview changes only the scratch image. The elections in changesForRestart then see the broker as
-	// fenced. The records themselves are added below, in an order of which any prefix is safe to commit.
+	// The elections in changesForRestart must see the broker as fenced.
 	s.preview(&b)
 	dirs := s.registeredDirs(r.Node, r.dirs)
 	changes := s.changesForRestart(r, old)
@@ -175,9 +179,9 @@ func (s *sequence) replace(r *registration, old *metadata.Broker) {
 		s.records = append(slices.Concat(s.records, changes, dirs), &b)
 		return
 	}
-	// The controller's own broker starts unfenced, so it can be elected in the same decision. If its old
-	// process is still unfenced, the partition changes go first, so that a partly committed decision
-	// never leaves the new process with the old one's leadership.
+	// The controller's own broker starts unfenced, so it can be elected in the same decision. If it was
+	// fenced or unregistered until now, it has no leadership to inherit, and the registration goes first, so
+	// that it is unfenced before it is elected.
 	registered := b
 	registered.Fenced = false
 	// Unfence the broker in the scratch image, for the elections.
@@ -199,13 +203,14 @@ func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []me
 	wiped := old != nil && r.Directory != old.Directory && old.Directory != [16]byte{} && !r.keptLogs
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(r.Node) {
-		// single: no other replica has the data.
+		// single: the partition has one replica, apart from any that a reassignment is adding, and no other
+		// node is in its ISR or ELR.
 		//
-		// lost: this replica's log was in the wiped directory (a zero DirID means the first), or is corrupt
-		// while another replica has the data.
+		// lost: this replica's log was in the wiped directory (a zero DirID means the first), or it is
+		// corrupt and the partition is not single.
 		//
-		// incomplete: it may lack committed records, because its log is lost or because an unclean shutdown
-		// may have dropped records that were acknowledged without a sync.
+		// incomplete: the replica may lack committed records, because its log is lost or because an unclean
+		// shutdown may have dropped records that were acknowledged without a sync.
 		single := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), node)) == 0
 		lost := wiped && s.image.AssignedDir(r.Node, p.Topic, p.Index) == metadata.DirID{} || !single && r.isDamaged(p)
 		offline := s.image.Offline(r.Node, p) // its directory has failed; it is checked when that returns
@@ -222,7 +227,6 @@ func (s *sequence) changesForRestart(r *registration, old *metadata.Broker) []me
 			// elected.
 			to.Restarted = slices.Concat(p.Restarted, node)
 		}
-		// change elects a leader if necessary, and returns the record, or nil if nothing changes.
 		var q *metadata.Partition
 		if incomplete {
 			to.ELR = without(p.ELR, node)

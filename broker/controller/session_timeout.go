@@ -13,7 +13,7 @@ import (
 )
 
 // This file adapts each broker's session timeout to the intervals between its past heartbeats, using an
-// accrual failure detector.
+// accrual failure detector. The result is between MinTimeout and Timeout of the SessionsConfig.
 
 // heartbeats is the heartbeat history of one broker process.
 type heartbeats struct {
@@ -48,10 +48,12 @@ func (s *Sessions) observe(n metadata.NodeID, epoch metadata.BrokerEpoch, now cl
 	return h.detector.Timeout()
 }
 
-// Replaced reports that this controller was elected because node n, its predecessor, has been silent since
-// silentSince. The node's session may then expire sooner: the minimum timeout counts from that time instead
-// of restarting. The duration of the election serves as an estimate of how long a live node may need to
-// respond, so the node gets twice that long from this controller's activation (s.since).
+// Replaced speeds up the fencing of the previous controller's broker. The caller reports that this controller
+// was elected because node n has been silent since silentSince, and how long the election took.
+//
+// A new controller normally starts every session afresh. For n, the minimum timeout counts from silentSince
+// instead. In case n is alive but slow, it still gets twice the duration of the election, counted from this
+// controller's activation (s.since), to send a heartbeat.
 func (s *Sessions) Replaced(n metadata.NodeID, silentSince clock.Instant, election time.Duration) {
 	if sess := s.byNode[n]; sess != nil {
 		sess.expires = min(sess.expires, max(silentSince.Add(s.minTimeout()), s.since.Add(2*election)))

@@ -12,6 +12,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file decides when the active controller fences a broker. Two periods matter:
+//
+//   - The session timeout detects a failure. It restarts when a heartbeat arrives (Heard), and adapts to the
+//     intervals between the broker's past heartbeats. A broker whose process has probably ended is suspect
+//     (Suspect), and gets a shorter timeout.
+//   - The lease makes fencing safe. It starts when a heartbeat response is sent (Answered). While it lasts,
+//     the broker may serve reads as a leader, so the controller does not fence the broker even if its session
+//     has timed out. A new controller assumes that it has just granted every broker a lease.
+//
+// Expired returns the brokers for which both periods have ended.
+//
+// Leases also delay reassignments. A replica that is being removed may have led recently, so it stays until a
+// target replica has led for the length of a lease. That wait is called the handover (HandedOver).
+
 // SessionsConfig holds the timeouts of the active controller.
 type SessionsConfig struct {
 	// Node is the controller's own node. Its broker needs no session, since it runs in
@@ -20,7 +34,8 @@ type SessionsConfig struct {
 	// Timeout is the longest silence before a broker is fenced. Kafka:
 	// broker.session.timeout.ms.
 	Timeout time.Duration
-	// MinTimeout is the shortest, for a broker with regular heartbeats. Zero means Timeout.
+	// MinTimeout is the shortest session timeout, which a broker with regular heartbeats gets. Zero means
+	// Timeout.
 	MinTimeout time.Duration
 	// SuspectTimeout is the silence after which a broker whose connection has closed is
 	// fenced. It leaves a live broker the time for its next heartbeat.
@@ -34,8 +49,8 @@ type SessionsConfig struct {
 	RebalanceEvery time.Duration
 }
 
-// LongestLease is the longest lease that a broker may use; Sessions says what a lease is. Every
-// controller's Grace covers it with 10% of clock drift.
+// LongestLease is the longest lease that a broker may use. Every controller's Grace covers it with 10% of
+// clock drift.
 const LongestLease = 500 * time.Millisecond
 
 // NewSessionsConfig derives the timeouts from a broker configuration.
@@ -54,21 +69,14 @@ func NewSessionsConfig(node metadata.NodeID, b metadata.BrokerConfig) SessionsCo
 // round was not enough.
 const rebalanceContinueDelay = time.Second
 
-// Sessions is the active controller's volatile record of heartbeats and leases. A lease is the period after
-// a heartbeat response in which a broker may serve reads as a leader, because the controller promises not
-// to fence it. A new controller assumes that it has just granted every broker a lease.
-//
-// A broker is fenced when it has been silent for its session timeout, which adapts to the intervals between
-// its past heartbeats, or sooner if its process has probably ended (Suspect). It is never fenced before its
-// lease has expired.
-//
-// Sessions also holds the timers of the controller's periodic work.
+// Sessions is the active controller's in-memory record of the brokers' heartbeats and leases, from which it
+// decides when to fence a broker. It also holds the timers of the controller's periodic work.
 type Sessions struct {
 	cfg     SessionsConfig
 	active  bool
 	since   clock.Instant // when the controller became active
 	byNode  map[metadata.NodeID]*session
-	history map[metadata.NodeID]*heartbeats // survives fencing, so that a false positive is not repeated
+	history map[metadata.NodeID]*heartbeats // survives fencing, so a slow broker keeps its longer timeout
 	// coldStart is true while the registration of the controller's own restarted broker is postponed,
 	// because all nodes may have crashed. No broker is then fenced until each has sent a heartbeat or timed
 	// out, so that the dead ones are fenced together and all stay eligible leaders. See cold_start.go.
@@ -91,18 +99,18 @@ type session struct {
 	// lastLease is when the last lease was granted, or else when the controller became
 	// active. The broker is never fenced before lastLease plus Grace.
 	lastLease clock.Instant
-	// suspect is true if the process has probably ended since the last heartbeat.
+	// suspect is true if Suspect has been called since the last heartbeat.
 	suspect bool
-	// alive is true if a heartbeat has arrived and the process has not been suspected
-	// since.
+	// alive is true if a heartbeat has arrived and the broker has not been suspect since. In a new session,
+	// neither alive nor suspect is true.
 	alive bool
 	// interval is the heartbeat interval that the broker has stated, or zero.
 	interval time.Duration
 	// expires is when the session times out unless a heartbeat arrives.
 	expires clock.Instant
-	// unanswered are the heartbeats whose responses may still grant a lease, oldest
-	// first. They are dropped with the session, so a heartbeat that arrived before the
-	// decision to fence grants none.
+	// unanswered are the heartbeats that have had no response yet, oldest first. Only a response to one of
+	// them grants a lease. The decision to fence the broker drops the session with this list, so a response
+	// that is sent after that decision grants none.
 	unanswered []*kmsg.BrokerHeartbeatRequest
 }
 
@@ -114,8 +122,8 @@ type partitionID struct {
 	index int32
 }
 
-// handover tracks a partition whose reassignment waits for a former leader's lease to
-// expire. since is when the controller first saw it ready in this leader epoch.
+// handover is the wait of one partition. since is when the controller first saw, in the given leader epoch,
+// that the reassignment waits for nothing but leases.
 type handover struct {
 	epoch int32 // leader epoch
 	since clock.Instant
@@ -285,10 +293,11 @@ func (s *Sessions) fenceAt(sess *session) clock.Instant {
 	return max(at, sess.lastLease.Add(s.cfg.Grace))
 }
 
-// HandedOver returns the partitions that are ready for Controller.Finish: their
-// reassignment can complete, or their abandoned replicas can be removed. Either a target
-// replica has led for long enough that the departing replicas' leases have expired, or a
-// target replica has yet to be elected.
+// HandedOver returns the partitions that Controller.Finish should change now. It considers those whose
+// reassignment waits only for the handover, in order to complete or to drop the replicas of a cancelled
+// reassignment. Such a partition is returned in two cases. If its leader is not a target replica, Finish must
+// first elect one. If a target replica has led for Grace, the leases of the departing replicas have expired,
+// and Finish removes them.
 func (s *Sessions) HandedOver(m metadata.Image, now clock.Instant) []*metadata.Partition {
 	var ready []*metadata.Partition
 	waiting := make(map[partitionID]handover)

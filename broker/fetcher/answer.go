@@ -12,9 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file handles the responses to Fetch requests. A leader is the fetch session with one node, and a
-// link is the state of one partition in that session. Setting the session epoch to fullEpoch makes the
-// next request a full fetch, which creates a new session (KIP-227).
+// This file handles the responses to Fetch requests. handleResponse checks a response against its request,
+// advances the fetch session, and passes each partition to its link.
+//
+// After a failed Fetch, the follower cannot rely on the state of the leader's session. It therefore sets the
+// session epoch to fullEpoch, so that the next request is a full fetch, which creates a new session
+// (KIP-227).
 
 // errBadResponse means that a response is inconsistent with its request.
 var errBadResponse = errors.New("fetch response does not match the request")
@@ -120,9 +123,11 @@ func (l *leader) verify(seq uint64, resp *wire.Fetched) error {
 	return nil
 }
 
-// handlePartition handles one partition of a response. The data is discarded if the partition is no longer
-// fetchable, or if the position that was sent is no longer the one wanted. The leader resends it when the
-// partition is next listed in a request.
+// handlePartition passes one partition of a response to the caller, in out.Received.
+//
+// It discards the data instead if the partition has stopped being fetchable, or its position has changed,
+// since the request was sent. The leader would not send that data again on its own, so needsResend makes a
+// later request list the partition.
 func (k *link) handlePartition(f *Fetcher, p *wire.FetchedPartition, now clock.Instant, out *Out) {
 	if !k.active() || !k.sent.same(k.want) {
 		k.needsResend = true

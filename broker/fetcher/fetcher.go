@@ -16,8 +16,13 @@
 // is reset. Unresponsive leaders and failed partitions are retried with
 // exponential backoff.
 //
-// Sources: KIP-227 (sessions), KIP-595 (divergence detection in Fetch), KIP-903
-// (broker epoch in Fetch).
+// Internally, type leader is the state for one node that is fetched from, and type link is the state of one
+// partition at that leader. A link has two fetch positions: want, from the last Follow, and sent, which the
+// leader's fetch session has. A link is active, or fetchable, unless it is paused, backing off, waiting for
+// the next Follow, or no longer followed. It is settled if the session is up to date for it. An incremental
+// Fetch lists only the links that are not settled.
+//
+// Sources: KIP-227 (sessions), KIP-595 (divergence detection in Fetch), KIP-903 (broker epoch in Fetch).
 package fetcher
 
 import (
@@ -180,8 +185,9 @@ func (f *Fetcher) Follow(p Follow, now clock.Instant) {
 	// backoff.
 	if !k.want.same(at) {
 		k.failures, k.retryAt = 0, 0
-		// If the partition returns to the position that the session already has, the next Fetch would omit
-		// it. List it anyway, because only a response shows that the logs still match.
+		// An incremental Fetch would omit a partition that returns to the position that the session already
+		// has. List it anyway, because only the leader's response shows whether the two logs still match
+		// there.
 		k.needsResend = k.needsResend || k.inSession && k.sent.same(at)
 	}
 	k.want, k.paused, k.awaitingFollow = at, p.Paused, false

@@ -1,8 +1,17 @@
 // Package gate decides what a verified login grants: whether the principal is admitted, whether as a
 // client or only as a node, and for how long.
 //
-// The client listeners, the peer listener, the HTTP server and the simulator all use it.
-// Verifying a credential comes before it, in package security, and ACLs come after it.
+// Nodes log in to each other with the same mechanisms as clients, and a starting node has a circular
+// dependency: the users' passwords are in the metadata log, which it can catch up with only once it is
+// connected to other nodes. Two kinds of login resolve that. Both admit a node, but never a client:
+//
+//   - A stale login was checked against the passwords that the node had before it finished replaying the
+//     metadata log. The password may have been changed since, so the session is short.
+//   - A node password is the one in this node's own JAAS entry, with which it logs in to the other nodes. It
+//     is part of the configuration, and so does not depend on the metadata log.
+//
+// The client listeners, the peer listener, the HTTP server and the simulator all use the package. Verifying a
+// credential comes before it, in package security, and ACLs come after it.
 package gate
 
 import (
@@ -28,8 +37,8 @@ const staleSession = 10 * time.Second
 
 // Gate is the admission rules of one listener. The zero value admits every valid login.
 type Gate struct {
-	// NodesOnly admits only the principals in Nodes. It is set wherever the peer listener's credentials
-	// are accepted, unless ACLs deny by default and so already keep other principals out.
+	// NodesOnly rejects every principal that is not in Nodes. It is set on a listener that accepts the peer
+	// listener's credentials, unless the ACLs deny by default and so already keep other principals out.
 	NodesOnly bool
 	// Nodes are the principals that may act as nodes of the cluster.
 	Nodes []string
@@ -45,8 +54,8 @@ type Login struct {
 	// Stale is set if the user's password is kept in the metadata log, and the node had not
 	// replayed that log when it looked the password up.
 	Stale bool
-	// NodePassword is set if the password matched only this node's own JAAS entry. Nodes need
-	// that one to connect before they can read the metadata log.
+	// NodePassword is set if the password matched this node's own JAAS entry, and no stored credential that
+	// is known to be current.
 	NodePassword bool
 }
 
@@ -62,10 +71,11 @@ type Session struct {
 	Provisional bool
 }
 
-// Admit decides a login. limit is connections.max.reauth.ms, or zero for none.
+// Admit returns the session that a login grants, or the error that rejects it. limit is
+// connections.max.reauth.ms, or zero for none.
 //
-// A stale login admits only a node. A client must wait until its password can be checked against the
-// replayed metadata.
+// A stale login of a principal that is not a node fails with ErrStarting, so that the client retries after
+// the replay.
 func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
 	s, notNode := Session{Lifetime: shorter(l.Lifetime, limit)}, g.CheckNode(l.Principal)
 	switch {
@@ -74,11 +84,10 @@ func (g *Gate) Admit(l Login, limit time.Duration) (Session, error) {
 	case notNode != nil && g.NodesOnly:
 		return Session{}, notNode
 	case l.Stale && !l.NodePassword:
-		// Nodes must connect in order to replay the metadata log, so admit this one, but only briefly: its
-		// password may have been changed.
+		// The node's password may have been changed, so it must log in again soon.
 		s.NotClient, s.Lifetime, s.Provisional = ErrStarting, shorter(s.Lifetime, staleSession), true
 	case l.Stale:
-		// The password is that of the JAAS entry, which does not depend on the metadata log.
+		// A node password cannot be out of date, so the session is not shortened.
 		s.NotClient = ErrStarting
 	case l.NodePassword:
 		s.NotClient = ErrNodePassword

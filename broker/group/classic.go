@@ -29,41 +29,45 @@ func (s classicState) String() string {
 	return [...]string{stateEmpty, "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
-// classic is a group that uses the classic rebalance protocol. One member, the leader, assigns
-// partitions or other resources. The coordinator only establishes the membership of each
-// generation and distributes the leader's assignments.
+// classic is a group that uses the classic rebalance protocol. One member, the leader, assigns partitions or
+// other resources. The coordinator only establishes the membership of each generation and distributes the
+// leader's assignments.
 //
-// The group's record holds the last generation that was Stable or Empty. A new coordinator
-// knows nothing of a generation that is still rebalancing, so its members rejoin.
+// A rebalance has two phases, in each of which the coordinator defers its responses. In the join phase
+// (classicPreparing) it collects a JoinGroup from every member. In the sync phase (classicCompleting) the
+// members' SyncGroup requests wait for the leader's, which brings the assignments.
 //
-// Sources: KIP-62 (rebalance timeout), KIP-134 (initial delay), KIP-345 (static members),
-// KIP-394 (member id required to join), KIP-559 (protocol in SyncGroup), KIP-800 (reasons),
-// KIP-814 (static leaders).
+// The group is stored as one record in __consumer_offsets, which holds the last generation that was Stable or
+// Empty. A rebalance changes only the state in memory, which is then ahead of the record. A new coordinator
+// knows nothing of that rebalance, so the members rejoin.
+//
+// Sources: KIP-62 (rebalance timeout), KIP-134 (initial delay), KIP-345 (static members), KIP-394 (member id
+// required to join), KIP-559 (protocol in SyncGroup), KIP-800 (reasons), KIP-814 (static leaders).
 type classic struct {
 	shard *Shard
 	id    string
 
-	// recordHash is the hash of the group's last record, if hasRecord is set. Only replay
-	// changes the two.
+	// hasRecord is set once a record of the group has been replayed, and recordHash is the hash of the last
+	// one. Only replay changes the two.
 	recordHash uint64
 	hasRecord  bool
 	// recordedIDs maps the instance ids in the last record to their member ids, and
 	// recordValue is that record's value. Both are nil if it has no static members.
 	recordedIDs map[string]string
 	recordValue []byte
-	// live is set once this coordinator serves the group. The fields below may then be
-	// ahead of the record, and replay does not overwrite them. Until then they equal it.
+	// live is false while the shard loads, when each replayed record replaces the group. Once it is set, the
+	// group serves requests and may be ahead of its record, so replay leaves the fields below alone.
 	live bool
-	// recordWritten is set once this coordinator has produced a record of the group, even
-	// if it is not replayed yet. From then on only a tombstone removes the group.
+	// recordWritten is set as soon as this coordinator produces a record of the group, which is before the
+	// replay of that record sets hasRecord. It keeps dropIfUnused from removing the group in between.
 	recordWritten bool
 	// downgraded means that the generation was converted from a consumer group and has
 	// never had a leader. Its record names none, and a coordinator that loads such a
 	// record starts a rebalance.
 	downgraded bool
-	// leaderUnaware means that the leader is a static member that may have restarted without learning that
-	// it leads. The coordinator then watches for new partitions on its behalf; see
-	// classic_new_partitions.go.
+	// leaderUnaware means that the leader is a static member that may have restarted without learning that it
+	// leads, as happens before JoinGroup version 9. Such a leader does not start a rebalance when a topic
+	// gains partitions, so the coordinator does; see classic_new_partitions.go.
 	leaderUnaware bool
 
 	state classicState
@@ -81,8 +85,8 @@ type classic struct {
 	byID           map[string]*classicMember // members and pending members
 	instances      map[string]*classicMember // static members, by group.instance.id
 	protocolCounts map[string]int            // the number of members that support each protocol
-	awaitingJoin   int                       // the number of members with join.waiting
-	pendingSyncs   int                       // the number of members with syncPending
+	awaitingJoin   int                       // the number of members whose JoinGroup is deferred
+	pendingSyncs   int                       // the number of members that have yet to send SyncGroup
 
 	topics     map[string]struct{} // the members' subscribed topics; nil if unknown
 	rebalances []wire.Rebalance    // the most recent, oldest first

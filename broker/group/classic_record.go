@@ -14,6 +14,11 @@ import (
 )
 
 // This file encodes and replays the record that holds a classic group in __consumer_offsets.
+//
+// The record is written when a generation becomes stable or empty, so during a rebalance it describes an
+// earlier generation. A static member that restarts in that time gets a new member id, which must be stored
+// at once. For that purpose a group with static members keeps its last record (recordValue) and the member
+// ids in it (recordedIDs); see persistStaticMemberID.
 
 // classicVersion is the latest version of GroupMetadataValue that Kafka writes.
 const classicVersion = 3
@@ -93,10 +98,12 @@ func (k classicKey) replay(s *Shard, value []byte) error {
 	return nil
 }
 
-// persistStaticMemberID rewrites the group's last record with the new member id of a static member, if the
-// record has the member under another id. It changes nothing else, because the group is about to rebalance
-// and only stable or empty generations are recorded. Without this record, a new coordinator would fence the
-// member, which is fatal to the client.
+// persistStaticMemberID stores the new member id of a static member during a rebalance. Otherwise a new
+// coordinator would load the old id and fence the member, which is fatal to the client.
+//
+// The current generation cannot be recorded before it is stable, so the function appends a copy of the last
+// record in which only this member is changed. It does nothing if that record lacks the member, or already
+// has its id.
 func (g *classic) persistStaticMemberID(m *classicMember, out *Out) {
 	if m.instance == nil {
 		return

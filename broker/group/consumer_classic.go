@@ -14,13 +14,22 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// A consumer group may contain members that use the classic protocol, so that an application
-// can migrate one consumer at a time. Such a member sees its member epoch as the generation,
-// and rebalances on its own: it is told to rejoin whenever the group epoch advances, or it has
-// partitions to revoke or receive. None of these members is a leader.
+// This file lets an application migrate between the classic protocol and the consumer protocol (KIP-848) one
+// consumer at a time. It has three parts:
 //
-// An upgrade converts a classic group to a consumer group, and a downgrade converts it back. Handlers
-// append records to out, and a group's durable state changes when those are replayed, after the call.
+//   - The upgrade converts a classic group (type classic) to a consumer group (type consumer) when the first
+//     member of the consumer protocol joins.
+//   - The downgrade converts it back when only members of the classic protocol remain.
+//   - In between, the consumer group serves JoinGroup, SyncGroup, Heartbeat and LeaveGroup for those classic
+//     members.
+//
+// A classic member of a consumer group sees its member epoch as the generation. The coordinator computes all
+// assignments, so no member is a leader, and each rebalances on its own. Its Heartbeat tells it to rejoin
+// whenever the group epoch advances, or it has partitions to revoke or receive. Its JoinGroup then does the
+// work of a ConsumerGroupHeartbeat, and its SyncGroup returns the assignment.
+//
+// The handlers append records to out. A group's durable state changes only when those are replayed, after the
+// handler has returned.
 //
 // Source: KIP-848, "Upgrade/Downgrade".
 
@@ -59,8 +68,8 @@ func (s *Shard) upgrade(old *classic, at Moment, out *Out) (*consumer, error) {
 	if err == nil {
 		err = record(consumerKey{kind: targetEpochKey, group: g.id}, encodeEpochValue(old.generation))
 	}
-	// Members with an assignment from the leader come first, so that they win a disputed
-	// partition.
+	// During a rebalance, two members may claim one partition, and upgradeMember gives it to the first. Put
+	// the members that have an assignment from the leader before those that only report what they own.
 	members := slices.Clone(old.members)
 	slices.SortStableFunc(members, func(a, b *classicMember) int { return min(len(b.assignment), 1) - min(len(a.assignment), 1) })
 	for _, c := range members {
@@ -361,12 +370,14 @@ func (u *memberUpdate) runClassicJoin(req joinRequest) error {
 		u.setMember(m, id)
 	}
 	u.applyJoin(req, sub)
-	// A JoinGroup always reports the partitions that the member owns, hence true.
+	// run appends the records. The argument true says that the list of owned partitions is known, as it
+	// always is in a JoinGroup.
 	if err := u.run(u.s.ownedPartitions(sub), true); err != nil {
 		return err
 	}
 	if !u.s.fitsBatch(u.out.Records) {
-		// u.run may have cleared these flags, but its records will be discarded.
+		// run may have marked the topics and regular expressions as checked. Its records will be discarded,
+		// so the next request must check them again.
 		g.topicsStale, g.regexesStale = true, true
 		return wire.ErrUnknown
 	}
@@ -457,10 +468,13 @@ func (g *consumer) sync(w waiter, body *kmsg.SyncGroupRequest, at Moment, out *O
 	out.reply(w.caller, resp)
 }
 
-// heartbeat handles a Heartbeat for a consumer group. It tells the member to rejoin if the group epoch has
-// advanced, if the member must revoke partitions (Unrevoked), or if those that it waits for (Unreleased)
-// are now free. It also does so if the subscribed topics may have changed (topicsStale), because for a
-// classic member only a JoinGroup checks them.
+// heartbeat handles a Heartbeat for a consumer group. It tells the member to rejoin in four cases:
+//
+//   - The group epoch has advanced.
+//   - The member must revoke partitions (Unrevoked).
+//   - It waits for partitions (Unreleased), and their previous owners have released them.
+//   - The subscribed topics may have changed (topicsStale). A Heartbeat cannot check that, but a JoinGroup
+//     does.
 func (g *consumer) heartbeat(body *kmsg.HeartbeatRequest, at Moment) error {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {

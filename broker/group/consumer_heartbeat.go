@@ -15,10 +15,15 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file handles ConsumerGroupHeartbeat (KIP-848), by which a member joins (epoch 0), leaves (a
-// negative epoch), or stays in its group and receives its assignment. A heartbeat omits the fields that
-// have not changed: they are nil, or -1 for the rebalance timeout. Its Topics field lists the partitions
-// that the member owns.
+// This file handles ConsumerGroupHeartbeat (KIP-848). By its member epoch, a heartbeat is a join (0), a leave
+// (negative), or a request to stay in the group and receive the assignment. It omits the fields that have not
+// changed: they are nil, or -1 for the rebalance timeout. Its Topics field lists the partitions that the
+// member owns.
+//
+// fastHeartbeat serves the heartbeats that change nothing, and consumerLeave the leaves. For any other,
+// consumerHeartbeat uses a memberUpdate, which appends the records for the changes to out. The group's
+// durable state changes only when those are replayed, so a heartbeat that fails is undone by discarding its
+// records.
 
 func init() {
 	register((*Shard).consumerGroupHeartbeat, coordination.Routing[*kmsg.ConsumerGroupHeartbeatRequest, *kmsg.ConsumerGroupHeartbeatResponse]{
@@ -132,8 +137,7 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	if err != nil {
 		return err
 	}
-	// u.m is a copy of the member, which the steps below modify. u.run appends the records for the changes,
-	// and the group itself changes when they are replayed.
+	// u.m is a copy of the member, which the steps below modify.
 	u := g.newMemberUpdate(at, out)
 	u.client = new(r.Context())
 	if err := u.resolveMember(body); err != nil {
@@ -141,16 +145,17 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	}
 	u.applyHeartbeat(r, body)
 	was := u.m
-	// A join claims that the member owns nothing. Ignore the claim if it comes from an older
-	// connection: the join may have been delayed past its retry, and the member may have taken
-	// partitions since.
+	// A join reports that the member owns nothing, which would let other members have its partitions. But a
+	// join from an older connection may have been overtaken by its own retry, after which the member has
+	// received partitions. Treat the owned partitions of such a join as unknown.
 	sess := g.sessions[u.m.id]
 	delayedJoin := body.MemberEpoch == 0 && sess != nil && c.Conn < sess.newestConn
 	if err := u.run(body.Topics, body.Topics != nil && !delayedJoin); err != nil {
 		return err
 	}
 	if !s.fitsBatch(out.Records) {
-		// u.run may have cleared these flags, but its records will be discarded.
+		// run may have marked the topics and regular expressions as checked. Its records will be discarded,
+		// so the next request must check them again.
 		g.topicsStale, g.regexesStale = true, true
 		if m := g.byID[u.m.id]; m != nil {
 			g.extendSession(g.session(m.id), m, at) // the member is alive, and expiring it would not help
@@ -172,8 +177,8 @@ func (s *Shard) consumerHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.Con
 	sess = g.session(u.m.id)
 	sess.newestConn = max(sess.newestConn, c.Conn)
 	g.fillHeartbeatResponse(&u.m, resp)
-	// A request with all fields set follows an error at the client, which may have missed its
-	// assignment.
+	// The response has the assignment if the member joins or its assignment has changed. It also does if the
+	// request sets all fields, which a client does after an error that may have made it miss a response.
 	full := body.RebalanceTimeoutMillis != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.Topics != nil
 	if body.MemberEpoch == 0 || full || !was.assigned.samePartitions(u.m.assigned) {
 		resp.Assignment = u.m.assigned.toResponse()

@@ -10,8 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// This file resolves the regular expressions that members subscribe with into topic names. It runs as
-// part of a memberUpdate, which computes the records for one member's request.
+// This file resolves the regular expressions that members subscribe with into topic names. The group stores
+// one result per expression, as a record. It is computed when the first member subscribes with the
+// expression, and tombstoned with the last subscriber. A change of the topics or the ACLs marks the results
+// as stale (regexesStale), and a later request computes them again.
+//
+// The work is part of a memberUpdate u, which computes the records for one member's request. The group (u.g)
+// changes only when those are replayed, so until then the new results are in u.resolvedRegexes.
 
 // resolvedRegex holds the topics that match a subscribed regular expression.
 type resolvedRegex struct {
@@ -70,9 +75,9 @@ func (u *memberUpdate) setResolved(regex string, resolved *resolvedRegex) {
 	}
 }
 
-// releaseRegex tombstones the expression of displaced, unless it still has a subscriber after the update.
-// displaced is a member that the update overwrites, because a static member has returned under its member
-// id.
+// releaseRegex handles a member that the update overwrites, which happens if a static member returns with
+// that member's id. It tombstones the displaced member's expression, unless another member subscribes to it
+// after the update.
 func (u *memberUpdate) releaseRegex(displaced *member) {
 	regex := displaced.regex
 	if regex != "" && !slices.ContainsFunc(u.membersAfter(), func(m *member) bool { return m.regex == regex }) {

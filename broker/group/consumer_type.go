@@ -46,8 +46,9 @@ func (t *consumerGroups) imageChanged(s *Shard, was metadata.Image, d metadata.D
 	t.topicsChanged(s.image, d)
 }
 
-// topicsChanged marks the consumer groups whose subscribed topics may have changed (topicsStale), or whose
-// regular expressions may match different topics (regexesStale). Each checks them at its next heartbeat.
+// topicsChanged marks the consumer groups that a metadata change may affect, so that each recomputes what is
+// necessary at its next heartbeat. topicsStale means that the subscribed topics or their partition counts may
+// have changed, and regexesStale that a regular expression may match different topics.
 func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 	createdOrDeleted := len(d.Created)+len(d.Deleted) > 0
 	// changed has the topics with a new or changed partition. It may list a topic more than once.
@@ -62,8 +63,10 @@ func (t *consumerGroups) topicsChanged(image metadata.Image, d metadata.Delta) {
 	}
 	for _, g := range *t { //pawl:unordered each entry is updated independently
 		g.regexesStale = g.regexesStale || createdOrDeleted
-		// Marking a group as stale makes its classic members rejoin. A group with such members is
-		// therefore marked only if the change may affect its subscriptions.
+		// A created or deleted topic marks a group without a closer look, because a needless check is cheap.
+		// It is not cheap for members of the classic protocol, which must rejoin for it. A group with such
+		// members is therefore marked only if it has a regular expression, or one of its subscribed topics is
+		// affected.
 		if createdOrDeleted && (g.classicMembers == 0 || len(g.regexCounts) > 0 || g.subscribedTopicsChanged(changed)) {
 			g.topicsStale = true
 			continue
@@ -167,9 +170,10 @@ func (g *consumer) validateFetch(member *string, epoch int32) error {
 	return g.validateMemberEpoch(*member, epoch)
 }
 
-// validateMemberEpoch requires a member's current epoch, or no epoch (a negative one) if the group is
-// empty. A commit with an older epoch is rejected here, but Shard.commit still accepts it if ownedSince is
-// true for all its partitions.
+// validateMemberEpoch requires a member's current epoch, or no epoch (a negative one) if the group is empty.
+//
+// For a commit, the rejection of an older epoch is not final. Shard.commit overrides it, using staleMember
+// and ownedSince, if the member has owned all the commit's partitions since that epoch (KIP-1251).
 func (g *consumer) validateMemberEpoch(member string, epoch int32) error {
 	if epoch < 0 && !g.hasMembers() {
 		return nil

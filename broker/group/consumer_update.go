@@ -15,14 +15,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// memberUpdate computes the records for one heartbeat or JoinGroup of a member of a consumer group
-// (KIP-848). The group's durable state changes only when they are replayed, so the update holds the new
-// values until then. The caller selects the member with setMember or replaceStaticMember, copies the
-// request's fields to m, and calls run.
+// memberUpdate computes the records for one heartbeat or JoinGroup of a member of a consumer group (KIP-848).
+// The group's durable state changes only when those records are replayed, so g keeps the old values
+// throughout, and the update holds the new ones.
 //
-// A member has three records: its metadata (memberKey), its target assignment (targetMemberKey), and its
-// epoch and current assignment (currentKey). groupKey holds the group epoch, and targetEpochKey that of the
-// target assignment.
+// The caller selects the member with setMember or replaceStaticMember, copies the request's fields to m, and
+// calls run. run takes these steps, each of which appends records only if it changes something:
+//
+//   - It stores the member's metadata (a memberKey record).
+//   - updateSubscription resolves regular expressions to topics (regexKey).
+//   - bumpGroupEpoch increments the group epoch if a subscription or a subscribed topic has changed
+//     (groupKey).
+//   - computeTarget runs the assignor if the group epoch has no target assignment yet (a targetMemberKey
+//     record for each member, and targetEpochKey).
+//   - reconcile moves the member's epoch and current assignment towards its target (currentKey).
 type memberUpdate struct {
 	s   *Shard
 	g   *consumer
@@ -79,10 +85,8 @@ func (g *consumer) tombstoneMember(m *member, out *Out) {
 		consumerKey{targetMemberKey, g.id, m.id}.tombstone(), consumerKey{memberKey, g.id, m.id}.tombstone())
 }
 
-// run appends the update's records. It increments the group epoch if a subscription or a
-// subscribed topic has changed, computes a target assignment if the epoch has none, and
-// reconciles the member with its target. owned lists the partitions that the member reports, if
-// ownedKnown is set.
+// run appends the update's records. If ownedKnown is set, owned lists the partitions that the member reports.
+// Otherwise the member may still own any partition that it has been given.
 func (u *memberUpdate) run(owned []kmsg.ConsumerGroupHeartbeatRequestTopic, ownedKnown bool) error {
 	g := u.g
 	if u.replaced != nil || u.before == nil || !u.m.sameMetadata(u.before) {
@@ -166,7 +170,8 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 		}
 	}
 	if displaced := u.g.byID[u.m.id]; displaced != nil && displaced != u.before {
-		// A static member returned under the id of another member, which it overwrites.
+		// A static member has returned with a member id that belongs to another member. The update overwrites
+		// that member, whose subscription therefore ends.
 		bump = true
 		u.releaseRegex(displaced)
 	}
@@ -187,8 +192,10 @@ func (u *memberUpdate) updateSubscription() (bump bool, err error) {
 	return bump, nil
 }
 
-// bumpGroupEpoch increments the group epoch if force is set or the subscribed topics' metadata has changed.
-// In any case it marks the group's topics as checked, which takes effect at once, not by replay.
+// bumpGroupEpoch increments the group epoch if force is set or the subscribed topics have changed, which it
+// detects by the hash of their ids and partition counts. It also marks the group's topics as checked. That
+// mark is transient state and takes effect at once, so a caller that discards the records must set
+// topicsStale again.
 func (u *memberUpdate) bumpGroupEpoch(force bool) {
 	topics := u.subscribedTopics()
 	hash := topics.hash()
@@ -355,9 +362,10 @@ func (u *memberUpdate) subscribedTopics() *subscribedTopics {
 	}
 	all := &subscribedTopics{members: u.membersAfter()}
 	index := map[string]int{} // positions in found, by subscriptionKey
-	// First look up the topics of each distinct subscription once. found has the results, and which has
-	// each member's position in found. known is a shortcut that avoids building the key for every member.
-	// It does not apply to u.m, whose subscription pointer predates the update.
+	// Many members share a subscription, so first look up the topics of each distinct subscription once.
+	// found has those lists of topics, and which[i] is the position in found of member i's list. known maps
+	// the members' shared subscription pointers to the same positions, which saves building a key for each
+	// member. It is not used for u.m, whose pointer is still that of its old subscription.
 	which := make([]int, len(all.members))
 	known := map[*subscription]int{}
 	var found [][]*metadata.Topic

@@ -70,17 +70,21 @@ func isUnknownPartition(code int16) bool {
 	return code == wire.Code(metadata.ErrUnknownTopic) || code == wire.Code(metadata.ErrUnknownTopicID)
 }
 
-// commit fills in the response and returns the records. memberErr is the result of validating
-// the member. An error rejects the whole request.
+// commit returns the records of an OffsetCommit, and puts the errors of single partitions in resp. If it
+// returns an error, the whole request fails.
+//
+// memberErr is the result of validating the request's member and epoch. commit returns it, with one exception
+// (KIP-1251): a member of a consumer group may commit with an older epoch than its current one, if it has
+// owned every partition of the request since that epoch.
 func (s *Shard) commit(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at Moment) ([]Record, error) {
 	initCommitResponse(body, resp)
 	if !fitsString(body.Group) {
 		return nil, wire.ErrInvalidGroupID
 	}
-	// stale is the member of a consumer group if the request has an epoch older than the member's, and
-	// otherwise nil. The commit is then valid despite memberErr if the member has owned every partition in
-	// it since that epoch (KIP-1251), which the loop checks. This does not excuse a request version that is
-	// too old for such a member (ErrOldCommit).
+	// stale is the member if the request has an older epoch, and otherwise nil. olderSuffices is whether the
+	// exception applies; the loop clears it at the first partition that the member has not owned for long
+	// enough. The exception does not cover a request version that is too old for such a member
+	// (ErrOldCommit).
 	stale := s.consumer.staleMember(body.Group, body.MemberID, body.Generation)
 	olderSuffices := stale != nil && !errors.Is(memberErr, wire.ErrOldCommit)
 	var records []Record

@@ -9,8 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file deletes committed offsets whose retention has ended or whose topic was deleted. The wall
-// time is "unverified" while the node cannot trust its clock, and nothing expires then.
+// This file deletes committed offsets, by appending their tombstones, for two reasons:
+//
+//   - An offset has expired: its retention has ended. The periodic expiryCheck finds these, by the rules of
+//     eachExpiry. Retention is measured in wall time, so nothing expires while the node cannot trust its wall
+//     clock. The time is then called unverified.
+//   - An offset is orphaned: its topic has been deleted. deleteOrphans finds these after a topic deletion,
+//     and after the shard has been loaded.
+//
+// Both use tombstoneOffsets, which does a limited amount of work in one call. A timer continues the rest.
 
 // OffsetStats counts a shard's committed offsets.
 type OffsetStats struct {
@@ -22,21 +29,20 @@ type OffsetStats struct {
 // OffsetStats returns the shard's counts.
 func (s *Shard) OffsetStats() OffsetStats { return s.cleanup.stats }
 
-// offsetCleanup is the transient state for deleting expired and orphaned offsets. An offset is
-// orphaned when its topic is deleted.
+// offsetCleanup is the transient state for deleting expired and orphaned offsets.
 type offsetCleanup struct {
 	stats OffsetStats
 
 	deletedTopics map[string]struct{} // names of deleted topics that may still have offsets
-	scanAll       bool                // topics may have been deleted before the shard was loaded
+	scanAll       bool                // check all topics, since any may have been deleted before the load
 }
 
 // cleanupResumeDelay is the pause before a cleanup continues after reaching its size limit.
 const cleanupResumeDelay = time.Millisecond
 
-// markEmpty starts the retention period of a group's offsets at the given time, when its last
-// member left. While loading, a caller that knows that time passes it; otherwise loadedOffsets
-// counts from the load.
+// markEmpty records that a group's last member left at the given time, from which the retention of its
+// offsets counts. During a load it is called with the time in the group's records. If they have none,
+// loadedOffsets calls it with the time of the load.
 func (s *Shard) markEmpty(group string, at Moment) {
 	if o := s.offsets[group]; o != nil {
 		o.emptySince = at.Time()
@@ -115,11 +121,12 @@ func (s *Shard) deleteOrphans(at Moment, out *Out) {
 	s.cleanup.deletedTopics, s.cleanup.scanAll = nil, false
 }
 
-// isOrphan reports whether the topic that c was committed for has been deleted. An offset without a topic
-// id, from an old record, is orphaned if no topic has its name or if nameDeleted says that a topic of that
-// name was deleted. Any other offset is orphaned if the image lists its topic id as deleted. The image
-// lists only recent deletions; an offset with an unknown id is hidden from clients and stays until it
-// expires.
+// isOrphan reports whether the topic that c was committed for has been deleted. nameDeleted says that a topic
+// with c's topic name has just been deleted.
+//
+// An offset from an old record has no topic id, so only the name can decide. Any other offset is orphaned if
+// the image lists its topic id as deleted. The image remembers only recent deletions, so this can miss an
+// orphan. Clients do not see such an offset, and it expires in the end.
 func (s *Shard) isOrphan(name string, nameDeleted bool, c *committedOffset) bool {
 	if c.topic == (metadata.TopicID{}) {
 		_, ok := s.image.Topic(name)
@@ -195,8 +202,8 @@ func (s *Shard) eachExpiry(id string, o *groupOffsets, yield func(t *topicOffset
 		subscribed := members && g.subscribes(t.name)
 		for j := range t.partitions {
 			c := &t.partitions[j]
-			// Keep the offsets of subscribed topics, unless they are from an earlier topic of that name,
-			// and those with a commit pending in a transaction (unstable).
+			// Two kinds of offset do not expire: one of a subscribed topic, unless it was committed for a
+			// deleted topic of the same name, and one whose partition has a commit pending in a transaction.
 			if subscribed && c.belongsTo(topic) || o.isUnstable(t.name, c.index) {
 				continue
 			}

@@ -13,6 +13,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file reads the records for one page of the record browser. A page shows the newest or the oldest
+// matching records of several partitions, and is built in three steps:
+//
+//   - scan.run fetches candidate records from one partition, within a limit on records and a budget of bytes.
+//   - merge fills the page from the candidates of all scans, by timestamp. Some may not fit.
+//   - scan.covered returns the offsets of one partition that the page has dealt with, so that the next page
+//     can continue beyond them.
+
 const (
 	// maxBatchBytes bounds the decompressed size of a batch. A batch whose stored size is larger is
 	// bounded by that size instead.
@@ -27,9 +35,7 @@ const (
 // fetchFunc sends one Fetch request for the scanned partition, starting at offset.
 type fetchFunc func(offset int64) (*kmsg.FetchResponseTopicPartition, error)
 
-// scan finds the newest or oldest records in offsets [from, to) of one partition. To build a page of
-// records, the caller runs a scan of each partition, merges their records, and asks each scan which offsets
-// the page has covered.
+// scan finds the newest or oldest matching records in offsets [from, to) of one partition.
 type scan struct {
 	partition  int32
 	fetch      fetchFunc
@@ -82,8 +88,8 @@ func (s *scan) runBackward(limit, budgetBytes int) error {
 			}
 			var err error
 			next, err = s.read(next, end, budgetBytes, func(v recordView) bool {
-				// Keep only the newest wanted records. The offsets of dropped ones do not count as
-				// scanned.
+				// If the window has more records than the limit leaves room for, drop its oldest. Moving
+				// start past that record leaves it for the next page.
 				if window = append(window, v); len(window) > wanted {
 					start, window = window[0].Offset+1, window[1:]
 				}

@@ -7,6 +7,13 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
+// This file writes the metrics of consumer groups. Committed offsets and lag are reported at three levels: by
+// partition, by topic and by group. Each level is first collected as rows, a row being a set of labels with
+// its values, because all series of one metric must be written together.
+//
+// Limits cap the number of groups and offsets that get series. A limit's admit method takes one from its
+// allowance, and returns false if none is left.
+
 // progress is a group's position in a partition, or the total of several.
 type progress struct {
 	offset int64
@@ -24,8 +31,6 @@ func (p *progress) add(other progress) {
 // groups[i].Offsets[j]. An offset beyond pawl.metrics.max.offsets gets no series of its own, but still
 // counts in the totals.
 func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limits) {
-	// A row is the labels and the value of one series. A limit's admit method uses up one of its series,
-	// and returns false if none is left.
 	var admitted rows[*telemetry.Group]
 	var byPartition, byTopic, byGroup rows[progress]
 	states := map[string]int64{}
@@ -35,8 +40,9 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *limi
 		if states[g.State]++; !limits.groups.admit() {
 			continue
 		}
-		// The offsets are sorted by topic. topic is the topic of this group's last row in byTopic. A topic
-		// gets a row with its first admitted offset.
+		// A group's offsets are sorted by topic, so the last row of byTopic accumulates the current topic,
+		// whose name is in topic. That row is added with the topic's first admitted offset. A topic without
+		// any has no row, and counts only in the group's total.
 		id, topic, total := label("consumergroup", g.ID), "", progress{}
 		for j, o := range g.Offsets {
 			p := progress{o.Offset, lags[i][j]}

@@ -37,9 +37,13 @@ type logReader interface {
 	timestamp(ctx context.Context, p partitionID, offset int64) (millis int64, ok bool)
 }
 
-// lagTracker measures consumer lag. It keeps a timeline for each consumed partition, and
-// reads a record's timestamp only where the timeline is too coarse.
-// A timeline is the history of a partition's end offset, from which a record's age is estimated.
+// lagTracker measures consumer lag, in records and as the age of the oldest unconsumed record.
+//
+// Reading that record for every committed offset would make a scrape too expensive. The tracker instead keeps
+// a timeline for each consumed partition: its end offsets at earlier scrapes, with their times. A record was
+// written between the last point of the timeline that lacks it and the first that has it, which gives an
+// estimate of its age. If those points are too far apart, or the record is older than the timeline, the
+// estimate is coarse. Only then does the tracker read the record's timestamp, which is called a probe.
 type lagTracker struct {
 	mu        sync.Mutex // not held during requests
 	timelines map[partitionID]timeline
@@ -95,8 +99,7 @@ func (t *lagTracker) observe(consumed map[partitionID]bool, ends map[partitionID
 	}
 }
 
-// estimate returns the lag of each position, and the set of positions whose age the timelines give only
-// imprecisely.
+// estimate returns the lag of each position, and the set of positions whose estimate is coarse.
 func (t *lagTracker) estimate(positions []position, ends map[partitionID]int64) (lags []lag, coarse map[position]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,8 +131,8 @@ func (t *lagTracker) probe(ctx context.Context, positions map[position]bool, log
 		}
 		millis, ok := logs.timestamp(ctx, p.partition, p.offset)
 		t.mu.Lock()
-		// pin adds the record's time to the timeline. It needs a point whose end offset is above the record
-		// (line.after finds it), and a concurrent scrape may have removed that point.
+		// Add the timestamp to the timeline, but only if that still has a point that includes the record. A
+		// concurrent scrape may have removed the point while the lock was released.
 		if line := t.timelines[p.partition]; ok && line.after(p.offset) < len(line) {
 			line.pin(p.offset, millis)
 			t.timelines[p.partition] = line
