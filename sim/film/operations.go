@@ -54,8 +54,10 @@ func (w *recordedWorkload) Done(client history.Client, op workloads.Op, call, re
 	w.c.linkMessages(o)
 }
 
-// record updates the client's current operation with what is known of it so far. It converts the
-// operation in a scratch history, so that it has the same form and key as in the run's real history.
+// record updates the client's current operation with what is known of it so far. The timeline must later be
+// matched with the history, which is the list of operations that the linearizability checker reads. So
+// record converts op as the history will, by adding it to a temporary one, and indexes the operation by the
+// resulting key.
 func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	var h history.History
 	workloads.Record(&h, client, op, call, ret, r)
@@ -156,9 +158,10 @@ func keyOf(o *history.Operation) operationKey {
 	return operationKey{o.Call, o.Kind, o.Partition.Topic, o.Group}
 }
 
-// Judged records the linearizations that the checker found for a history. The checker splits the history
-// into windows (v.Judged) and orders the operations of each separately. Judged must be called before End,
-// which needs operationByID to locate a finding.
+// Judged records the linearizability checker's result in the operations of the timeline. The checker splits
+// the history into windows (v.Judged), and finds a linearization for each. Every operation gets the number
+// of its window (Order), its position in that linearization (Place), and a time at which it can have taken
+// effect (Point). Judged must be called before End, which needs operationByID to locate a finding.
 func (c *Camera) Judged(h *history.History, v *linearizability.Verdict) {
 	if c == nil {
 		return

@@ -2,11 +2,14 @@ package film
 
 import "github.com/pawlbroker/pawl/broker/clock"
 
-// Reel streams a timeline in increments while a Camera records into its Film.
+// Reel streams a timeline in increments while a Camera records into its Film. The Film's lists only grow,
+// so an increment mostly consists of their new tails. But messages, jobs and operations are open when they
+// are added, and change when they end. A Reel remembers the open ones, and sends each again once it has
+// ended.
 type Reel struct {
 	Film Film
 	sent Film // Film as of the previous Part; gives the lengths of its lists
-	// Indexes of the entries that had not ended as of the previous Part.
+	// The indexes of the entries that were open as of the previous Part.
 	messages, jobs, operations []int
 }
 
@@ -57,8 +60,9 @@ func (p *Part) addUpdate(list string, index int, value any) {
 	p.Again = append(p.Again, Again{list, index, value})
 }
 
-// updateEnded adds an update to p for each open entry that has ended. It returns the
-// indexes that are open now, including those from sent on, which are new.
+// updateEnded sends again, as updates in p, the entries of list that were open and have now ended. name is
+// the list's JSON name, sent its length as of the previous Part, and open the indexes that were open then.
+// It returns the indexes that are open now, old and new.
 func updateEnded[T any](p *Part, name string, list []T, sent int, open []int, hasEnded func(*T) bool) []int {
 	stillOpen := open[:0]
 	for _, i := range open {

@@ -12,12 +12,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// diskIO runs the disk jobs of one process. Each disk has a queue per job.Lane (class of jobs), whose jobs
-// run and complete in order. Jobs of the lane job.Reads are unordered and bypass the queues.
+// diskIO runs the disk jobs of one process. Storage code takes no simulated time, so latency comes from
+// timers before it runs and before its results are delivered. Machine.fire dispatches those timers to the
+// methods here. The power may fail at any file-system call.
 //
-// Storage code runs within one simulated instant. Latency is simulated by timers before it runs and before
-// its results are delivered; Machine.fire dispatches those timers to the methods here. The power may fail at
-// any file-system call.
+// Every job belongs to a lane (job.Lane): log writes, metadata log writes, background work or reads. Each
+// disk has a queue for each lane but reads, whose jobs run and complete in order. A job takes one of three
+// paths:
+//
+//   - A read runs by itself, and may overtake others: runRead, deliverRead.
+//   - Large or replicated appends form a commit group, which shares one sync and may overlap with the next
+//     group: runQueue, syncCommit, finishCommit, deliver.
+//   - All other jobs of a queue run together in one call: runQueue, deliver.
 type diskIO struct {
 	m           *Machine
 	stores      []*job.Holder         // by job.Dir
@@ -33,22 +39,22 @@ type ioQueue struct {
 	dir          job.Dir
 	lane         job.Lane
 	scheduled    bool          // runQueue will be called
-	running      bool          // the results of the last jobs are not delivered
+	running      bool          // jobs other than a commit group have run, and await delivery
 	commits      []*commit     // in flight, oldest first
 	completions  []completion  // in the order of delivery
 	lastDelivery clock.Instant // when the newest completion is due
 }
 
-// completion is results that wait to be delivered to the node. ofCommit says that they are a commit
-// group's.
+// completion holds results that await delivery to the node. ofCommit says that they come from a commit
+// group.
 type completion struct {
 	results  []job.Result
 	ofCommit bool
 }
 
-// commit is a commit group in flight: appends that share one sync. Its three steps are separate events, so
-// that faults can occur between them. Begin writes the segments, sync makes them durable, and finish commits
-// the group to the journal.
+// commit is a commit group in flight. It has three steps: job.Begin writes the segments, SyncSegments makes
+// them durable, and Finish commits the group to the write-ahead journal. Each is a separate event, so that
+// faults can occur between them.
 type commit struct {
 	id     uint64
 	group  *job.Flight
@@ -57,8 +63,8 @@ type commit struct {
 
 func (q *ioQueue) canFinish() bool { return len(q.commits) > 0 && q.commits[0].synced }
 
-// id is the queue's position in diskIO.queues. The value of job.Reads is the number of lanes before it,
-// which is the number of queues per disk.
+// id returns the queue's index in diskIO.queues. job.Reads is the last lane and has no queue, so its value
+// is the number of queues per disk.
 func (q *ioQueue) id() uint64 { return uint64(q.dir)*uint64(job.Reads) + uint64(q.lane) }
 
 func (d *diskIO) queue(id uint64) *ioQueue { return &d.queues[id] }
@@ -118,9 +124,9 @@ func (d *diskIO) readDelay() time.Duration {
 	return delay
 }
 
-// runQueue runs the queued jobs. In the log lane, appends at the head of the queue become commit groups that
-// overlap in time, if job.Begin finds that worthwhile. Any other jobs run together in one call, but only
-// when no commit group is in flight; until then q.RunsAlone puts them back in the queue.
+// runQueue runs the queued jobs. It first begins a commit group for the appends at the head of the log
+// queue, for as long as job.Begin accepts them. The remaining jobs must not overlap with a commit group.
+// They run now if none is in flight, and otherwise q.RunsAlone puts them back in the queue.
 func (d *diskIO) runQueue(q *ioQueue) {
 	q.scheduled = false
 	jobs := q.Take()
@@ -263,13 +269,13 @@ func (d *diskIO) deliver(q *ioQueue) {
 	d.schedule(q)
 }
 
-// checkRecovery passes the result of a recovery to the model, with whether the store must, and whether
-// it may, have found a clean shutdown.
+// checkRecovery passes the result of a recovery to the replication checker. It also tells the checker
+// whether the store must have found the clean-shutdown marker, and whether it may have.
 func (d *diskIO) checkRecovery(dir job.Dir, r *storage.Recovered) {
 	m, c := d.m, d.m.cluster
 	drive := &m.drives[dir]
-	// The store must find the clean-shutdown marker if the previous process closed it and no disk error has
-	// occurred since. It may also find the marker after a Close that did not complete.
+	// The store must find the marker if the previous process closed it and no disk error has occurred
+	// since. It may also find the marker after a Close that did not complete.
 	closed, markerReadable := m.afterCleanStop && drive.wasClosed, diskErrors(m.DiskAt(dir)) == drive.errorsAtBoot
 	c.Check.DirRecovered(m.Index, dir, r, closed && markerReadable, drive.storeClosing || closed)
 	drive.storeClosing = false

@@ -1,6 +1,12 @@
 package cluster
 
-// This file manages a machine's data directories, each of which is a simulated disk.
+// This file manages a machine's data directories, each of which is a simulated disk. The first disk holds
+// the metadata log, and a process cannot run without it. Any other may be unusable or missing when a
+// process starts (see Presence), or fail while it runs. The simulator then acts as an operator, and
+// restarts the node with all its disks (scheduleDiskRepair).
+//
+// A *simdisk.Disk serves only one process. Its methods Kill, Crash and Wipe return the disk for the next
+// one, which must replace the old value (see slot).
 
 import (
 	"encoding/binary"
@@ -17,23 +23,24 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// drive is what a machine knows of one of its disks.
+// drive holds one disk of a machine, and the simulator's state for it.
 type drive struct {
 	disk *simdisk.Disk // nil in the first drive, whose disk is Machine.Disk
 	id   metadata.DirID
 
-	storeClosing bool // Close was attempted since the store was last opened
+	storeClosing bool // a Close began since the last recovery, so a clean-shutdown marker may exist
 	closed       bool // the latest process has closed the store
-	wasClosed    bool // the process before it had
+	wasClosed    bool // the value of closed for the previous process
 
-	// next is how the next process finds the disk, and found how the latest did.
+	// next is the state in which the next process will find the disk, and found that in which the latest
+	// one found it.
 	next, found  Presence
 	failed       bool          // the running process has had a fatal error from it
-	syncFailedAt clock.Instant // of the first failed sync that the process does not know of, or 0
-	errorsAtBoot int64         // of diskErrors
+	syncFailedAt clock.Instant // the first failed sync that the node has not reacted to, or 0
+	errorsAtBoot int64         // the result of diskErrors when the latest process started
 }
 
-// Presence is how a process finds a disk other than the first.
+// Presence is the state in which a starting process finds a disk. The first disk is always Usable.
 type Presence uint8
 
 const (
@@ -121,8 +128,8 @@ func (m *Machine) killDisks() {
 	}
 }
 
-// crashDisks applies a power cut to the disks, which discards a random part of what is not synced.
-// CrashVariant goes in the high half of the random stream's index, so that each variant has its own outcome.
+// crashDisks applies a power cut to the disks, which discards a random part of what is not synced. The
+// random stream depends on CrashVariant, so that a fault can select one of many outcomes.
 func (m *Machine) crashDisks() {
 	m.cluster.Check.Unsynced(m.Index)
 	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+m.CrashVariant<<32)

@@ -9,24 +9,29 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// WallClocks tracks the injected errors of the machines' wall clocks, and derives how far from true time a
-// correct node may expire data. Data expires by the cluster time, which is the lower median of the nodes'
-// clocks. A node distrusts its own clock for a probation period after it detects a forward jump.
+// WallClocks injects errors into the machines' wall clocks, and tells the retention checks how far from the
+// true time a correct node may be when it expires data (bounds).
+//
+// Brokers have two defences against clocks that are ahead. A node that sees its wall clock jump forward
+// distrusts it for a probation period, and believes it only afterwards. And data expires by the cluster
+// time, which is the lower median of the nodes' clocks. So a forward error can make data expire early only
+// if the node may have come to believe it, and in a cluster only if a second node is ahead too.
 type WallClocks struct {
 	cluster *Cluster
-	// ahead is, by node, the greatest error so far that the node may have believed.
-	// behind is the greatest backward error of any node. Both are in milliseconds.
+	// ahead has, for each node, the greatest forward error that it may have believed so far. behind is the
+	// greatest backward error that any node has had. Both are in milliseconds.
 	ahead   []int64
 	behind  int64
 	stepped bool // some wall clock has been moved
 	drifted bool // the rate of some monotonic clock has been changed
 }
 
-// undetectableMillis is the largest step that a node may take for drift.
+// undetectableMillis is the largest jump of a wall clock that a node may mistake for drift, and so believe
+// at once.
 const undetectableMillis = 2000
 
-// jumpProbation is short in a cluster, so that nodes come to believe their wrong clocks
-// and only the median protects the data. A single node keeps the default.
+// jumpProbation is the probation period in a cluster. It is short, so that nodes come to believe their
+// wrong clocks and the median is tested. A single node has no such second defence, and keeps the default.
 const jumpProbation = 100 * time.Millisecond
 
 // ClockSettleTime is how long it takes until the cluster time follows a step of all clocks.
@@ -53,7 +58,7 @@ func (c *WallClocks) Step(m *Machine, millis int64) {
 	}
 }
 
-// trust records that the node may believe its wall clock's current error, because it cannot detect it.
+// trust records that the node may believe its wall clock's current error.
 func (c *WallClocks) trust(m *Machine) { c.ahead[m.Index] = max(c.ahead[m.Index], m.wallOffsetMillis) }
 
 // bounds returns the earliest and the latest time that a correct node may take for the present when it
@@ -69,8 +74,8 @@ func (c *WallClocks) bounds() (earliest, latest record.Timestamp) {
 	// forward, so that is the second greatest error, or a single node's own.
 	lead := ahead[len(ahead)-min(2, len(c.cluster.Machines))]
 	if c.drifted {
-		// Nodes extrapolate a reading with their monotonic clocks: for some seconds, or
-		// for the rest of the run after a step.
+		// A node advances the cluster time with its monotonic clock, so drift adds to the error. It does so
+		// for a few seconds at a time, or possibly for the whole run if a wall clock has jumped.
 		span := 8 * time.Second
 		if c.stepped {
 			span += time.Duration(c.cluster.Kernel.Now())

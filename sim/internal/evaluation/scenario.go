@@ -1,6 +1,18 @@
-// Package evaluation measures package predict against fixed thresholds. A seed yields a
-// Scenario, a backend turns it into a Trace of scores, and a Tally compares the resulting
-// warnings with the failure. Scenario time is in minutes, which are the predictors' windows.
+// Package evaluation measures how well package predict warns of failures, compared with conventional alerts
+// on fixed thresholds. Each node has a predictor, which gives every kind of failure a score and warns when
+// that passes a threshold. An evaluation has three stages:
+//
+//   - NewScenario draws days of load, hardware and harmless incidents from a seed, with at most one fault
+//     that grows into a failure.
+//   - A backend, RunModel or RunCluster, plays the Scenario and records each node's scores in a Trace.
+//   - A Tally applies a threshold to the Trace, and counts predicted failures and false alarms.
+//
+// There are three ways to warn (Method): the predictors with their default thresholds (Shipped), the
+// predictors with tuned thresholds (Tuned), and thresholds on raw metrics (Fixed). A Tuner chooses the
+// thresholds of the last two on one set of seeds, the tuning seeds. A Report compares all three on another
+// set, the reporting seeds.
+//
+// Scenario time is in minutes, and a predictor computes its scores once per minute.
 package evaluation
 
 import (
@@ -24,15 +36,16 @@ const (
 	noFault = predict.Kinds
 )
 
-// Scenario is the hardware, load, benign events and fault of one run. Every node has a
-// replica of every partition. Amounts of data are in thousandths of a mean minute's writes.
+// Scenario is the hardware, load, benign events and fault of one run. Every node has a replica of every
+// partition. The backends run at different scales, so amounts of data are relative: 1000 is what the
+// producer writes in a minute of mean load.
 type Scenario struct {
 	seed    uint64
 	minutes []minute
 
-	retention int64 // in minutes of mean load
-	bySize    bool  // retention.bytes rather than retention.ms
-	capacity  [nodes]int64
+	retention int64        // in minutes of mean load
+	bySize    bool         // retention.bytes rather than retention.ms
+	capacity  [nodes]int64 // the size of each node's disk
 	headroom  [nodes]int64 // capacity that the logs never need
 
 	// The fault: its kind, the node that it hits, and the minute in which it begins.
@@ -40,8 +53,9 @@ type Scenario struct {
 	victim   int
 	onset    int
 	logsGrow bool // a DiskFull fault makes the logs grow, so it fills every node's disk
-	// failsAt is the minute at which the fault counts as a failure. It is 0 without a fault, and for a full
-	// disk and lost records, whose time the backend observes.
+	// failsAt is the minute at which the fault reaches its full strength and counts as a failure. It is 0
+	// without a fault. It is also 0 for DiskFull and RetentionLoss, which fail when the backend observes a
+	// full disk or the deletion of unread records.
 	failsAt int
 }
 
@@ -163,9 +177,10 @@ func (s *Scenario) drawFault(rng *rand.Rand) {
 	length := int64(len(s.minutes))
 	s.victim, s.onset = rng.IntN(nodes), int(between(rng, length/3, length/2))
 	v, ramp := s.victim, logUniform(rng, 120, min(length/3, 2*Day))
-	// factor is the final slowdown of a disk or link. variant chooses between two forms of a fault. For
-	// SlowLink, it slows both of the victim's links instead of one. For DiskFull, unless the load grows, it
-	// removes retention instead of adding unrelated files.
+	// curve is the shape of a slowdown over time, and factor its final strength. variant chooses between
+	// two forms of a fault. For SlowLink, it slows both of the victim's links instead of one. A DiskFull
+	// fault has three forms: the load grows (loadGrows), or else retention is removed (variant), or else
+	// unrelated files fill the disk.
 	curve, factor, variant := fault.Curve(rng.IntN(int(fault.Curves))), logUniform(rng, 10, 50), rng.IntN(2) == 0
 	// incidents is the expected number of read errors or crashes during the ramp. consumerPercent is what a
 	// slow group still reads; a third of the time it stops altogether.

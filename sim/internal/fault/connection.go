@@ -1,6 +1,7 @@
 package fault
 
-// This file has the faults that reset or refuse TCP connections of the target node.
+// This file has the faults that reset or refuse TCP connections to the target machine, f.m. A fault calls
+// f.count to record that it had an effect, unless the network counts that effect itself.
 
 import (
 	"time"
@@ -21,8 +22,7 @@ func anyConnection(f *occurrence, port simnet.Port) (simnet.ConnID, bool) {
 	return open[f.rng.IntN(len(open))], true
 }
 
-// resetClientConnection does not call f.count, because the network counts resets itself. The same holds for
-// loseResponse.
+// resetClientConnection resets a random client connection. The network counts that.
 func resetClientConnection(f *occurrence) {
 	if conn, ok := anyConnection(f, simnet.ClientPort); ok {
 		f.c.Net.Reset(conn)
@@ -41,12 +41,15 @@ func resetAllConnections(f *occurrence) {
 	f.c.Net.ResetAll(f.m.Host())
 }
 
+// loseResponse makes a random client connection drop its next response and then reset, so that the client
+// cannot know whether its request took effect. The network counts that.
 func loseResponse(f *occurrence) {
 	if conn, ok := anyConnection(f, simnet.ClientPort); ok {
 		f.c.Net.LoseNextResponse(conn)
 	}
 }
 
+// refuseConnections makes the target refuse new connections for a while.
 func refuseConnections(f *occurrence) {
 	f.count()
 	f.c.Net.Refuse(f.m.Host())

@@ -11,8 +11,10 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// corrupt implements BitRot, BadSector, LostWrite and StrayWrite. It destroys durable bytes at a random
-// position of a random file, or does nothing if that position turns out to be unsuitable.
+// corrupt implements four faults: BitRot flips a bit, BadSector makes a sector unreadable, LostWrite zeroes
+// one, and StrayWrite overwrites one with a sector of another file. It picks a random synced position in a
+// random file on a disk of the target machine, f.m. It does nothing if that position turns out to be
+// unsuitable.
 func corrupt(f *occurrence) {
 	disk, rng, files := f.disk(), f.rng, f.disk().Files()
 	if len(files) == 0 {
@@ -22,15 +24,15 @@ func corrupt(f *occurrence) {
 	// Prefer the clean-shutdown marker half the time. It exists only between two processes, and would
 	// otherwise rarely be hit.
 	if i := slices.IndexFunc(files, func(f simdisk.FileInfo) bool { return f.Name == "clean" }); i >= 0 && rng.IntN(2) == 0 {
-		file = files[i] // the clean-shutdown marker exists only between two processes
+		file = files[i]
 	}
 	if file.Synced == 0 {
 		return
 	}
 	pos := rng.Int64N(file.Synced)
-	// Corruption in the last synced commit group of a journal, which no later sync has followed, looks like a
-	// torn write, so the node silently drops the group. Inject it only if the cluster must restore the data
-	// from other nodes.
+	// A node cannot tell corruption in the last synced write of its journal from a torn write, so it
+	// silently drops that write. That loses acknowledged data, so inject it only if the cluster promises to
+	// restore the data from other nodes.
 	lastGroup := strings.HasSuffix(file.Name, ".journal") && !disk.Followed(file.Name, pos)
 	if lastGroup && !(f.c.HealsFiles() && f.tolerated()) {
 		return

@@ -1,7 +1,8 @@
 package fault
 
-// This file has the faults that make a disk fail, fill up or slow down. The functions named fail... arm
-// an error for one of the next few calls of that kind.
+// This file has the faults that make a disk of the target machine, f.m, fail, fill up or slow down. Some
+// last for a random time: f.until gives their end, and f.undoAt repairs them then. The others make a single
+// later call fail. Their first random number says which of the next calls of that kind it is.
 
 import (
 	"time"
@@ -9,18 +10,21 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// failSync arms an fsync error. The random number selects the sectors that are still written, and half the
-// time the page cache drops the others.
+// failSync makes an fsync fail. The second random number selects the sectors that are written all the same.
+// Half of the time the page cache drops the others.
 func failSync(f *occurrence) {
 	f.disk().FailSync(1+f.rng.Int64N(4), f.rng.Uint64(), f.rng.IntN(2) == 0)
 }
 
+// fillAtSync makes an fsync fail for lack of space, as on a file system that allocates blocks late.
 func fillAtSync(f *occurrence) { f.disk().FillSync(1+f.rng.Int64N(4), f.rng.Uint64()) }
 
 func failRead(f *occurrence) { f.disk().FailRead(1 + f.rng.Int64N(10)) }
 
+// failWrite makes a write fail after a random prefix of its bytes.
 func failWrite(f *occurrence) { f.disk().FailWrite(1+f.rng.Int64N(10), f.rng.Uint64()) }
 
+// failDirectoryCall makes a create, remove, rename or list call fail.
 func failDirectoryCall(f *occurrence) { f.disk().FailName(1 + f.rng.Int64N(4)) }
 
 // fillDisk leaves the disk less than 4,000 free bytes for a while. In a run with a disk reserve, it leaves

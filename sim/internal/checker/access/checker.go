@@ -23,16 +23,21 @@ const (
 	checkQuotas    = "clients are throttled to their quotas"
 )
 
-// Checker checks every request of a tenant, and its response, against the node's ACLs and
-// quotas. It implements cluster.Observer and cluster.Tap.
+// Checker checks every request of a tenant, and its response, against the node's ACLs and quotas. It
+// implements cluster.Observer and cluster.Tap. A request passes through three stages:
 //
-// A tenant embeds a label in whatever a request would change, such as a record or a topic name.
-// This package calls the label an effect. An effect may appear in a log or in the metadata only
-// if its request was allowed.
+//   - Stepping records it when it reaches the node.
+//   - decide evaluates it as soon as the node handles client requests. It stores the ACLs of that moment,
+//     and adds the labels of the allowed parts to permitted.
+//   - Replied compares the response's error codes with those ACLs, and its throttle time with the quotas.
+//
+// The labels, called effects, are what a tenant embeds in whatever a request would change, such as a record
+// or a topic name. checkEffects reports any that appears in a log or in the metadata without being in
+// permitted.
 type Checker struct {
 	cluster.NopObserver
 	*cluster.Cluster
-	processes []process
+	processes []process // by machine
 	names     topicNames
 	created   []*metadata.Topic // by tenants, and not deleted yet
 	permitted map[string]bool   // the effects of allowed requests
@@ -40,19 +45,19 @@ type Checker struct {
 	reauthAfter time.Duration
 }
 
-// process is the checker's state for one run of a node. pending holds the tenants' requests that have no
-// response yet. mutedUntil says, by connection, when its throttle time ends. The node must admit no
-// request from the connection before then (KIP-219).
+// process is the checker's state for one run of a node.
 type process struct {
-	startedAt  metadata.Offset // the cluster's metadata offset when the process started
-	before     metadata.ACLSet // as of the start of the current step
-	pending    map[broker.Caller]*exchange
-	undecided  []*exchange      // requests that arrived before the node was serving
-	sessions   map[int32]string // the topic of each fetch session
+	startedAt metadata.Offset             // the cluster's metadata offset when the process started
+	before    metadata.ACLSet             // as of the start of the current step
+	pending   map[broker.Caller]*exchange // the tenants' requests that have no response yet
+	undecided []*exchange                 // requests that arrived before the node was serving
+	sessions  map[int32]string            // the topic of each fetch session
+	// mutedUntil says, by connection, when its throttle time ends. The node must admit no request from the
+	// connection before then (KIP-219).
 	mutedUntil map[uint64]clock.Instant
-	meters     meters
-	logins     map[uint64]session // by connection
-	audited    []auditedChange    // since the latest response
+	meters     meters             // each client's usage of its byte-rate quotas
+	logins     map[uint64]session // the latest SASL login, by connection
+	audited    []auditedChange    // changes that the node has audit-logged since its latest response
 }
 
 // exchange is a tenant's request at a node. Its items are the parts that are authorized separately, such
@@ -82,8 +87,8 @@ func (c *Checker) Starting(m *cluster.Machine, _ *broker.Config) {
 }
 
 // Stepping implements cluster.Tap. It runs before the node handles an event. For an append, it checks the
-// effects in the batches. For a tenant's request, it checks the session and the throttle time, and keeps
-// the request for Replied.
+// effects in the batches. For a client's request, it checks the login. For a tenant's, it also checks that
+// the connection is not throttled, and keeps the request for Replied.
 func (c *Checker) Stepping(m *cluster.Machine, ev broker.Event) {
 	p := &c.processes[m.Index]
 	p.before = m.Node.Image().ACLs()
@@ -178,8 +183,9 @@ func (c *Checker) Replied(m *cluster.Machine, to broker.Caller, r wire.Response)
 	if delete(p.pending, to); x == nil || r.Body == nil {
 		return
 	}
-	// The node must not respond before it serves. Nor may its metadata be older than the cluster's was at
-	// its start, unless faults have destroyed more than the cluster can repair (LivenessWaived).
+	// The ACLs must be loaded before the node responds: it must be serving, and its metadata must be at
+	// least as new as the cluster's was when the process started. The second condition is dropped once
+	// faults have destroyed more than the cluster can repair (LivenessWaived).
 	if at := m.Node.Image().Offset(); slices.Contains(p.undecided, x) || at < p.startedAt && !c.LivenessWaived() {
 		c.Check.Violate(checkLoaded, "%s responds at metadata offset %d; the cluster was at %d when it started", m.Name, at, p.startedAt)
 	}
@@ -229,9 +235,10 @@ func (c *Checker) checkCode(m *cluster.Machine, x *exchange, name string, code i
 	}
 }
 
-// checkFetch checks a Fetch response, which has at most one partition. A fetch may wait, so the ACLs that
-// count are those at the response. They may have changed within the current step, so the result may
-// follow those from before or after it. A partition that an incremental response omits counts as served.
+// checkFetch checks a Fetch response, which has at most one partition. A fetch may wait for records, so it
+// must follow the ACLs at the time of the response rather than of the request. If the current step has
+// changed them, both the old and the new ACLs are acceptable. A partition that an incremental response
+// omits counts as allowed.
 func (c *Checker) checkFetch(m *cluster.Machine, x *exchange, resp *wire.FetchResponse) {
 	p, req := &c.processes[m.Index], x.Body.(*kmsg.FetchRequest)
 	// A failed or throttled fetch has no partitions, and says nothing about authorization.

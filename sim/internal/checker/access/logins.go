@@ -19,13 +19,21 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
+// This file checks authentication. The simulator does not run the real SASL mechanisms. verify stands in
+// for them, with one message per login. Its result then goes through two production components: the gate
+// (package gate), which decides whether a verified login is admitted and for how long, and the transport,
+// which enforces that on the connection.
+//
+// The checker notes independently when each login must expire, and whether it may be used for client
+// requests at all. checkSession compares every request with those notes.
+
 const (
 	checkSessions    = "requests need a live session"
 	checkCredentials = "only current credentials log in"
 	checkListeners   = "clients get their own listener's addresses"
 )
 
-// session is the latest login on a connection, as the model sees it.
+// session is the checker's record of the latest login on a connection.
 type session struct {
 	principal wire.Principal
 	expires   clock.Instant
@@ -34,13 +42,12 @@ type session struct {
 	forbidden string
 }
 
-// SASL implements cluster.Cluster.SASL: it returns the SASL settings of a new connection. It takes the
-// place of package security. It verifies a one-message model of each mechanism, and passes the result
-// through the real transport and the real gate, which decides whether a verified login is admitted. Each
-// admitted login is stored for checkSession.
+// SASL returns the SASL settings of a new connection, which verify each login, pass it to the gate, and
+// record it as a session if it is admitted. It implements cluster.Cluster.SASL.
 func (c *Checker) SASL(m *cluster.Machine, conn uint64, peerListener bool) *transport.SASL {
-	// The nodes log in as the user of tenant 0. If ACLs do not deny by default, nothing else keeps
-	// clients off the peer listener, so it admits only that user.
+	// The gate is told that nodes log in as the user of tenant 0, so that this tenant can try their
+	// credentials. If ACLs do not deny by default, nothing else keeps clients off the peer listener, so the
+	// gate admits only that user there.
 	g := gate.Gate{Nodes: []string{"User:" + tenant.User(0)}, NodesOnly: peerListener && c.Config.Access.AllowIfNoACL == 1}
 	begin := func(mechanism string, _ wire.Principal) transport.SASLExchange {
 		return func(message []byte) (transport.SASLStep, error) {
@@ -80,9 +87,9 @@ func (c *Checker) countFailure(err error) {
 	}
 }
 
-// verify checks the credential in a message of the form "user\x00secret". err is set if it is invalid.
-// forbidden is set if it is valid, but no client may be served with it. verify does not enforce that: the
-// gate must, and checkSession reports a violation if it does not.
+// verify checks the credential in a message of the form "user\x00secret". err is set if it is invalid. If
+// it is valid but must not be used for client requests, forbidden gives the reason. verify still accepts
+// such a login, because rejecting its requests is the job of the gate, which is under test.
 func (c *Checker) verify(m *cluster.Machine, mechanism string, message []byte, peerListener bool) (l gate.Login, forbidden string, err error) {
 	user, secret, _ := strings.Cut(string(message), "\x00")
 	l.Principal = "User:" + user

@@ -13,16 +13,19 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
+// This file checks the throttle times of Produce and Fetch responses. It does not reproduce the broker's
+// rate measurement. It counts each client's bytes in a meter, and derives from that a range in which any
+// correct throttle time must lie (see replied).
+
 const (
 	produceKey, fetchKey = "producer_byte_rate", "consumer_byte_rate"
 
-	burst              = time.Second // the default quota.window.size.seconds
-	rounding           = 2 * time.Millisecond
-	fetchOverheadBytes = 100 // upper bound of a Fetch response's size without its records
+	burst              = time.Second          // the default quota.window.size.seconds
+	rounding           = 2 * time.Millisecond // tolerance of the lower bound
+	fetchOverheadBytes = 100                  // upper bound of a Fetch response's size without its records
 )
 
-// meters holds the usage that one node process has seen from each client. The checker derives
-// from it the shortest and longest acceptable throttle time.
+// meters holds the meters of one node process, by client and quota.
 type meters struct{ byKey map[meterKey]*meter }
 
 type meterKey struct {
@@ -30,13 +33,14 @@ type meterKey struct {
 	quota  string
 }
 
-// meter is a client's usage of one byte rate. usage gives the lower bound of the throttle time, so it
-// holds only the bytes that certainly count against the current quotas. totalBytes gives the upper bound,
-// so it holds all that may count.
+// meter counts a client's bytes against one byte-rate quota. The broker may or may not count bytes from
+// before a change of the quotas, so the meter keeps two figures. usage has only the bytes that certainly
+// count, and gives the shortest acceptable throttle time. totalBytes has all that may count, and gives the
+// longest.
 type meter struct {
-	quotas     metadata.QuotaSet
-	usage      []usage // since the quotas last changed
-	totalBytes int64   // since the process started
+	quotas     metadata.QuotaSet // the cluster's quotas when usage was last cleared
+	usage      []usage           // since the quotas last changed
+	totalBytes int64             // since the process started
 }
 
 type usage struct {
@@ -44,8 +48,9 @@ type usage struct {
 	bytes int64
 }
 
-// rateOf returns the value of the most specific quota that covers a request, in millionths, or 0 if there
-// is none. A match on the user outranks one on the client id, and an exact name outranks the default.
+// rateOf returns the value of the most specific quota that covers a request, multiplied by a million, or 0
+// if there is none. key is the quota's name. A match on the user outranks one on the client id, and an
+// exact name outranks the default.
 func rateOf(m *cluster.Machine, x *exchange, key string) (rate int64) {
 	// score rates the user or the client id of a quota from 0 to 2. Another client's name makes the total
 	// negative, which excludes the quota. The user's weight of 3 exceeds any score of the client id.

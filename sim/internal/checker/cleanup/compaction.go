@@ -9,6 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file checks a single batch that a replica stores or serves. Verify finds the originals that cover
+// its offsets, and then checks three things: the records that remain are unchanged (match), compaction was
+// allowed to remove each of the others (checkRemovals), and only committed tombstones have a delete horizon
+// (checkHorizon).
+
 // Stored is a batch as a replica stores or serves it, verified against the model.
 type Stored struct {
 	// Originals are the appended batches that it derives from: one, or several for a gap batch.
@@ -17,20 +22,20 @@ type Stored struct {
 	// Rewritten is set if compaction has changed it.
 	Rewritten bool
 
+	// position is the batch's leader epoch and base offset, and next the offset after its last.
 	position
 	next    record.Offset
 	present []*Record // the original records that it still has
 }
 
-// version identifies one form of a batch.
+// version identifies a batch with its content. Compaction keeps a batch's position but changes its CRC.
 type version struct {
 	position
 	crc uint32
 }
 
-// pass holds the settings of a compaction pass, which is one run of the cleaner over one replica:
-// min.compaction.lag.ms and delete.retention.ms. A pass can affect only records that were committed when
-// it began.
+// pass is one run of the cleaner over one replica, with the min.compaction.lag.ms and delete.retention.ms
+// that it used. A pass may remove only records that were committed when it began.
 type pass struct {
 	lagMillis, tombstoneMillis int64
 	committed                  int // number of records committed when the pass began
@@ -70,9 +75,9 @@ func (l *Log) Verify(b record.Batch) (*Stored, *Failure) {
 	// Find the originals of the same leader epoch that together cover b's offsets.
 	for at := s.base; at != s.next; {
 		original := l.originals[position{s.epoch, at}]
-		// A follower that starts at the leader's log start trims a gap batch there. An empty batch that
-		// begins at or below Deletable may therefore begin inside an original, so search backwards for
-		// it.
+		// No original begins here. That is legal for the start of an empty batch at or below Deletable: a
+		// follower that starts at the leader's log start offset trims the gap batch there, possibly inside
+		// an original. Search backwards for that original.
 		for base := at - 1; original == nil && base >= 0 && at == s.base && at <= l.Deletable && b.Count() == 0; base-- {
 			original = l.originals[position{s.epoch, base}]
 		}
@@ -152,10 +157,13 @@ func (l *Log) checkRemovals(s *Stored) *Failure {
 	return nil
 }
 
-// checkRemoval checks that compaction was allowed to remove r, and counts the removal. The cases are
-// ordered, so the last two see only a tombstone that is the latest record of its key. It must stay for
-// delete.retention.ms after its commit. It must also stay until its delete horizon, which some replica
-// must have shown, unless the model may have missed that (Unobserved).
+// checkRemoval checks that compaction was allowed to remove r, and counts the removal. The record must be
+// committed, older than the compaction lag, and not in an open transaction. It may then be removed if it
+// has no key, is aborted, is a transaction marker or is superseded.
+//
+// Any other record is the latest of its key, and may be removed only if it is a tombstone. That must have
+// been committed for delete.retention.ms, and its delete horizon must have passed. The horizon is not
+// required if the model may have missed it (Unobserved).
 func (l *Log) checkRemoval(r *Record) *Failure {
 	_, now := l.clock()
 	switch p, compacted := l.settings(r); {

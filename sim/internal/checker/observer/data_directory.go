@@ -11,10 +11,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// maxJournals counts the active journal file and those kept for reuse by default.
+// This file finds obsolete files, which take disk space although no log needs them. dataDirectory looks for
+// them after a clean shutdown, and ObsoleteFile on a running node.
+//
+// A data directory keeps its write-ahead journals under journal/, and its segments under logs/. A segment's
+// file name begins with the log id and the base offset, separated by a dot, and ends in ".log".
+
+// maxJournals is the number of journal files that a node may have by default: the active one, and those
+// that it keeps for reuse.
 const maxJournals = 3
 
-// dataDirectory checks the files that a clean shutdown leaves.
+// dataDirectory checks the files that a clean shutdown leaves in the first data directory, and in each
+// other one that the process has closed.
 type dataDirectory struct{ base }
 
 func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
@@ -25,8 +33,9 @@ func (c dataDirectory) StoppedCleanly(m *cluster.Machine) {
 	}
 }
 
-// check verifies one data directory: it has no surplus journals or obsolete files, and it passes
-// `pawl check` unless faults have corrupted (Rotten) or altered its files.
+// check verifies one data directory. It must have no obsolete files, and no surplus journals unless
+// recovery could not read a log and the node kept them for its next start (CheckpointsSuspended). It must
+// also pass `pawl check`, unless faults have corrupted (Rotten) or altered its files.
 func (c dataDirectory) check(m *cluster.Machine, dir job.Dir) {
 	journals := 0
 	for _, f := range m.DiskAt(dir).Files() {
@@ -75,8 +84,9 @@ func ListFiles(c *cluster.Cluster) FileSet {
 	return files
 }
 
-// ObsoleteFileAmong is ObsoleteFile, but takes a file of a compacted log that is not in old for the
-// output of a running compaction. A nil set holds every file.
+// ObsoleteFileAmong is ObsoleteFile for a node that may be compacting. A running compaction writes files
+// that are not segments of their log yet. Such a file is therefore reported only if it is also in old, an
+// earlier result of ListFiles. If old is nil, all are reported.
 func ObsoleteFileAmong(c *cluster.Cluster, m *cluster.Machine, old FileSet) string {
 	for dir := range m.Disks {
 		if what := obsoleteFileIn(c, m, dir, old); what != "" {
@@ -93,8 +103,11 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 	if n := m.DiskAt(dir).UnlinkedBytes(); n > 0 {
 		return fmt.Sprintf("%s keeps %d bytes of deleted files open", m.Name, n)
 	}
+	// All three maps are keyed by log id. logs has the logs that are assigned to this directory. kept says
+	// of those assigned to another directory whether the node may keep a copy here. segments has the live
+	// segment files of the logs that may be compacted.
 	logs, kept := map[string]storage.LogID{}, map[string]bool{}
-	segments := map[string][]string{} // of the logs that may be compacted
+	segments := map[string][]string{}
 	for p := range c.Check.Newest().PartitionsOf(m.NodeID()) {
 		id := storage.LogID{Topic: p.Topic, Partition: p.Index}
 		if assigned, ok := m.AssignedDir(c.Check.Newest(), id); ok && assigned != dir {
@@ -134,6 +147,7 @@ func obsoleteFileIn(c *cluster.Cluster, m *cluster.Machine, dir job.Dir, old Fil
 			return fmt.Sprintf("%s has %s of %d bytes, which is no segment of its log", m.Name, f.Name, f.Size)
 		case start == end:
 			return fmt.Sprintf("%s has %s, but the log is empty", m.Name, f.Name)
+		// This segment begins at or below the log start, so the previous one holds only deleted records.
 		case log == previousLog && baseOffset <= start:
 			return fmt.Sprintf("%s has %s, but the log is [%d, %d)", m.Name, previousFile, start, end)
 		}

@@ -9,12 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
-// demotion checks how the controller demotes a node that predicts its own failure, by moving its
-// partition leaderships to other nodes.
+// demotion checks how the controller demotes a degraded node, which is one that predicts its own failure.
+// Demotion moves the node's partition leaderships to other replicas, one per DemotionMillis. It is
+// optional, so it must do no harm: only a degraded node may be demoted, and no move may shrink an ISR or
+// happen below the minimum ISR.
 type demotion struct {
 	base
-	previous   metadata.Image
-	degradedAt []clock.Instant // when the node first predicted its failure, or 0
+	previous   metadata.Image  // the newest metadata that was checked
+	degradedAt []clock.Instant // by machine, when it first became degraded with demotion enabled, or 0
 	moves      []int64         // leaderships that demotion has moved, by machine
 }
 
@@ -45,8 +47,9 @@ func (c *demotion) ImageChanged(m *cluster.Machine) {
 	}
 }
 
-// checkDecision checks one metadata change while node is demoted. The node must gain no
-// leadership, and may lose one only at the configured rate and with a sufficient, unchanged ISR.
+// checkDecision checks the leader changes in one metadata change while node is demoted. It ignores those
+// that something else has forced (see couldKeepLeader). Of the others, none may make node the leader. One
+// that replaces node counts as a move by demotion, unless it elects the preferred replica.
 func (c *demotion) checkDecision(before, after metadata.Image, node metadata.NodeID) {
 	moves := int64(0)
 	for p := range after.PartitionsOf(node) {
@@ -74,7 +77,9 @@ func (c *demotion) checkDecision(before, after metadata.Image, node metadata.Nod
 	i := c.Machine(node).Index
 	c.moves[i] += moves
 	elapsed := c.Kernel.Now().Sub(c.degradedAt[i])
-	if moves > 1 || cluster.Millis(c.moves[i]*c.Config.Degradation.DemotionMillis) > elapsed*5/4 { // clocks drift
+	// One change may move only one leadership, and all moves together must have taken DemotionMillis each.
+	// The elapsed time gets a quarter more for clock drift.
+	if moves > 1 || cluster.Millis(c.moves[i]*c.Config.Degradation.DemotionMillis) > elapsed*5/4 {
 		c.Check.Violate("demotion is rate-limited", "node %d lost %d leaders at once and %d in %v", node, moves, c.moves[i], elapsed)
 	}
 }

@@ -26,20 +26,22 @@ const (
 	maxSalvagePowerCuts = 3
 )
 
-// salvage checks `pawl recover logs` in runs whose partitions have one replica. That command makes a
-// plan, which lists the offsets that are lost, and then applies it. The checker copies the directory that
-// one of the processes has started on, damages the copy, and salvages it with power cuts. The expected
-// records are those of a recovery of the undamaged copy, which has every acknowledged one, as the run has
-// checked.
+// salvage checks `pawl recover logs`, the offline command that rebuilds a corrupt data directory from the
+// batches that are still intact. That is called a salvage. The command first makes a plan, which lists the
+// lost offsets of each log, and then applies it. The checker works in runs whose partitions have one
+// replica:
 //
-// starts counts the restarts that could be sampled. files and node are the directory and the
-// configuration of the sampled one.
+//   - During the run it copies the data directory on which one random restart begins (Starting).
+//   - Afterwards it reads the logs of that copy. They are the expected records, since the run has checked
+//     that recovery finds every acknowledged one.
+//   - It damages the copy (damageCopy), and salvages it with power cuts (salvageWithPowerCuts).
+//   - Every expected batch must then be in its log, or be both damaged and listed in the plan (compare).
 type salvage struct {
 	base
 	rng    *rand.Rand
-	starts int
-	files  simdisk.Contents
-	node   broker.Config
+	starts int              // restarts so far that could have been sampled
+	files  simdisk.Contents // the data directory of the sampled restart
+	node   broker.Config    // its configuration
 }
 
 func newSalvage(b base) *salvage { return &salvage{base: b, rng: b.Kernel.Stream("salvage")} }
@@ -82,9 +84,10 @@ func (c *salvage) Finish(*history.History) {
 		return
 	}
 	c.Count("salvage")
-	// The journal was damaged, but the salvage found nothing wrong with it.
+	// Damage at the end of the journal looks like a torn write, which recovery drops without a report. If
+	// the plan names no cause after damage to a journal, records may thus be missing legitimately.
 	if damaged.journal && plan.Cause == nil {
-		return // the end of the journal is gone, which looks like a torn write
+		return
 	}
 	for i := range plan.Logs {
 		l := &plan.Logs[i]
@@ -132,8 +135,9 @@ func (c *salvage) salvageWithPowerCuts(disk *simdisk.Disk) (committed *storage.S
 // the log's entry in the plan. A batch that is missing must not be intact in the damaged files, and the
 // plan must list its offset as lost, or place it beyond a start or end that it calls unknown.
 func (c *salvage) compare(l *storage.SalvagedLog, want, got []record.Batch, damaged *damagedCopy) {
-	// After compaction, the salvage may serve either a segment or the one that replaced it.
-	// Compaction's output has a generation, the third part of the file name, of at least 1<<31.
+	// If the log was compacted, the salvage may keep either a segment or the one that replaced it, so
+	// batches need not be identical. The third part of a segment's file name is its generation, which is at
+	// least 1<<31 for the output of compaction.
 	compacted := slices.ContainsFunc(slices.Sorted(maps.Keys(c.files)), func(name string) bool {
 		parts := strings.Split(name, ".")
 		return parts[0] == "logs/"+l.ID.String() && len(parts[2]) >= len("2147483648")
@@ -167,6 +171,8 @@ func readLogs(disk *simdisk.Disk, segments map[string]bool) (map[storage.LogID][
 	}
 	logs := map[storage.LogID][]record.Batch{}
 	for _, l := range recovered.Logs {
+		// A salvaged log may still report its damage. That is no error once the operator has accepted the
+		// loss.
 		if mark, _ := l.SalvageMark(); l.Damage != nil && !mark.Accepted {
 			return nil, l.Damage
 		}
@@ -193,7 +199,8 @@ type damagedCopy struct {
 	disk    *simdisk.Disk
 	files   simdisk.Contents // as far as they can be read
 	changes []string
-	// segments are the files that the logs used. The others, such as the input of a finished compaction, may be stale.
+	// segments names the files that belonged to the logs before the damage. hasIntact ignores the others,
+	// such as the input of a finished compaction, because their batches may be outdated.
 	segments map[string]bool
 	journal  bool // a journal file was damaged
 }

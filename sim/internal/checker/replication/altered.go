@@ -12,9 +12,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A node whose files were altered may come back with any earlier or shorter log. The
-// checker learns from the next recovery what the node has, and requires only that it is
-// a log that once existed. Every invariant about leaders and committed records still applies.
+// This file handles altered nodes: those whose files a fault has rolled back, truncated, removed or
+// changed. Such a node may restart with any earlier or shorter log, which its replica models cannot
+// predict. So the checker remembers every batch that was ever written to a partition (remember). When the
+// node recovers, it rebuilds each replica model from those batches (relearn), and requires only that the
+// log holds no others. Every invariant about leaders and committed records still applies.
 
 // written is a batch that was submitted to some replica. durable is set once a replica has completed the
 // append or recovered the batch.
@@ -23,15 +25,14 @@ type written struct {
 	durable bool
 }
 
-// Altered records that a node's files were rolled back, truncated, removed or changed. The models of its
-// replicas no longer describe the disk (unknown), and the replicas may lack committed records
-// (incomplete).
+// Altered records that a node's files were altered. It marks each replica as unknown, because its model no
+// longer describes the disk, and as incomplete, because it may lack committed records.
 func (c *Checker) Altered(node int) {
 	n := c.nodes[node]
 	n.altered, n.lost = true, lostUnreported
 	c.Losses++
-	// Forget the node's votes for itself. No other node need know of a candidacy, so the node may vote
-	// again in that term.
+	// Forget the node's votes for itself. They may be gone from its disk, and no other node need have heard
+	// of the candidacy, so the node cannot be blamed for voting again in that term.
 	maps.DeleteFunc(c.votes, func(v quorum.Vote, candidate uint64) bool {
 		return candidate == v.Voter && metadata.NodeID(v.Node()) == n.id
 	})
@@ -43,8 +44,9 @@ func (c *Checker) Altered(node int) {
 // WasAltered reports whether Altered was called for a node's present disk.
 func (c *Checker) WasAltered(node int) bool { return c.nodes[node].altered }
 
-// SingleCopy records that a partition may be led by a restarted replica without a
-// comparison of logs, because it has min.insync.replicas=1 or allows unclean elections.
+// SingleCopy records that a partition has min.insync.replicas=1 or allows unclean elections. The controller
+// may then elect a restarted replica without comparing its log with the others, so the election of an
+// altered replica may lose committed records.
 func (c *Checker) SingleCopy(p history.Partition) { c.singleCopy[p] = true }
 
 // onlyCopyAltered reports whether a SingleCopy partition is led by a replica whose files were
@@ -54,10 +56,10 @@ func (c *Checker) onlyCopyAltered(name history.Partition, p *metadata.Partition)
 		c.nodes[p.Leader-1].replica(storage.LogID{Topic: p.Topic, Partition: p.Index}).incomplete
 }
 
-// checkTruncation checks a truncation to the offset from against what the follower itself knows to be
-// committed: the records between its log start and its high watermark. That holds even where the leader
-// has lost records. It is not checked while an earlier truncation is pending, or if the partition may
-// lose committed records (unclean elections or unsynced appends).
+// checkTruncation checks that a follower that drops its records from the offset from on keeps all those
+// between its own log start and high watermark. It knows that they are committed, so it must keep them even
+// if its leader has lost them. The check is skipped while an earlier truncation is pending, and for a
+// partition that may lose committed records through unclean elections or unsynced appends.
 func (c *Checker) checkTruncation(n *node, id storage.LogID, from record.Offset) {
 	l := n.replica(id)
 	if p := l.name(id); max(from, l.logStart) < l.highWatermark && len(l.truncations) == 0 && !c.uncleanAllowed[p] && !c.unsynced[p] {
@@ -113,10 +115,11 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 		l.era = slices.Index(t.eras, t.newest())
 		committed = t.newest().committed
 	}
-	// Assume that the records before the log's first batch were the committed ones, and continue their
-	// chain hash.
+	// Build the new model g. The records before the log's first batch are gone, so assume that they were
+	// the committed ones, and continue their chain hash.
 	g := logModel{start: first, origin: start, base: chainAt(committed, 0, first), compacted: c.model(id) != nil, relearned: start > 0}
-	// If start is inside a batch, that batch is committed[i-1]. Keep the chain hash before it.
+	// If start is inside a batch, that batch is committed[i-1]. Keep the chain hash before it, which
+	// logModel.add needs if the replica fetches that batch later.
 	if i, _ := find(committed, start); i > 1 {
 		g.beforeOrigin = committed[i-2].chain
 	}
@@ -133,6 +136,7 @@ func (c *Checker) relearn(n *node, id storage.LogID, view storage.View) {
 	// Adopt the new model, and discard what was known about the old log.
 	l.log, l.unknown, l.unsure = g, false, true
 	l.truncations, l.deleting, l.committed, l.logStart, l.hashedAt = nil, false, 0, 0, -1
+	// The replica may have lost the state of the producers that wrote below start (see Forgotten).
 	if start > 0 {
 		c.clientLog(l.name(id)).rebuilt = true
 	}

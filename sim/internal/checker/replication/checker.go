@@ -1,22 +1,32 @@
-// Package replication verifies the safety invariants that hold after every event of a
-// simulated run. It observes client responses, node state, disk jobs and the
-// results of recovery. Properties of the operation history are checked by
-// package linearizability.
+// Package replication verifies the safety invariants that hold after every event of a simulated run. It
+// observes client responses, node state, disk jobs and the results of recovery. Properties of the operation
+// history are checked by package linearizability.
 //
-// The checker keeps a model of each replica's log, built from the node's disk jobs, and a model of each
-// partition's committed records. These terms recur:
+// The checker keeps three models:
 //
+//   - The replica model (logModel) lists the batches that one replica's disk must hold. It is built from
+//     the node's disk jobs.
+//   - The partition model (partitionModel) lists a partition's committed batches, which are those below the
+//     highest high watermark of any replica.
+//   - The cleanup model (cleanup.Log) exists only for a topic with retention or compaction, called a
+//     modelled topic. It decides which records may be missing.
+//
+// These terms recur:
+//
+//   - An image is a node's copy of the cluster metadata at one offset of the metadata log.
+//   - A view (storage.View) is a snapshot of a log's segment files, and a status (partition.Glance) is a
+//     snapshot of a replica's offsets and role.
 //   - The chain hash of a batch covers that batch and all before it. Logs are compared by it.
 //   - An era is a span of leader epochs between two unclean elections. Within an era, no committed record
 //     may be lost.
 //   - A node is altered if a fault has rolled back, truncated, removed or changed its files.
+//   - A node's data loss is unreported until its next process serves. Before that the controller cannot
+//     know of the loss, so the node may be in an ISR although it lacks committed records.
 //   - A job is in doubt if it failed but may still have changed the disk.
-//   - A topic is modelled if it has retention or compaction. Package cleanup then decides which of its
-//     records may be missing.
 //
-// Faults excuse some violations. Fields of Checker record them: Rotten (corruption on a running
-// machine), Dropped (pages lost by a failed sync), ReadErrors, Beyond (clock drift beyond the bound),
-// Damage (unrepairable partitions) and Gone (every copy destroyed).
+// Faults excuse some violations. Fields of Checker record them: Rotten (corruption on a running machine),
+// Dropped (pages lost by a failed sync), ReadErrors, Beyond (clock drift beyond the bound), Damage
+// (unrepairable partitions) and Gone (every copy destroyed).
 package replication
 
 import (
@@ -56,11 +66,15 @@ func (v *Violation) Class() string {
 	return strings.Join(append([]string{v.Check + ":"}, words...), " ")
 }
 
-// Checker checks one run. It keeps only the first violation.
+// Checker checks one run, and keeps only the first violation.
+//
+// The methods in this file check what clients report: fetched and acknowledged batches, offsets, errors and
+// producer ids. They compare each report with the earlier reports of all clients (clientLog), and with the
+// partition's committed batches.
 type Checker struct {
 	first      *Violation
 	clientLogs map[history.Partition]*clientLog
-	ids        map[record.ProducerID]record.ProducerEpoch
+	ids        map[record.ProducerID]record.ProducerEpoch // every producer id that was issued
 	nodes      []*node
 
 	partitions     map[storage.LogID]*partitionModel
@@ -78,10 +92,11 @@ type Checker struct {
 	lostTerm   quorum.Term     // the last term of that quorum
 
 	modelled map[metadata.TopicID]bool // topics with retention or compaction
-	// spaceWasLow says that some node has measured less than twice its reserve.
+	// spaceWasLow says that some node has measured less free space than twice its disk reserve. Retention
+	// may then delete parts of segments.
 	spaceWasLow bool
 
-	changed []storage.LogID // by metadata changes that Image has not seen; only if Incremental
+	changed []storage.LogID // if Incremental, the partitions that changed since Image last checked any
 
 	// Incremental makes Image check only the partitions that have changed.
 	Incremental bool
@@ -134,7 +149,7 @@ type clientLog struct {
 	deleteRequested    record.Offset             // a client has requested deletion below it
 	deleteAllRequested bool                      // a client has requested deletion of all committed records
 	start              record.Offset             // a response has confirmed deletion below it
-	rebuilt            bool                      // a replica was rebuilt from a nonzero start or reset to its leader's
+	rebuilt            bool                      // a replica lost its early producer state; see Forgotten
 }
 
 // batchID distinguishes a batch from every other.
@@ -172,8 +187,8 @@ func New(nodes int) *Checker {
 
 func (c *Checker) singleNode() bool { return len(c.nodes) == 1 }
 
-// Violate records a violation, unless one is already recorded or a mutation test has disabled the check
-// (see blind).
+// Violate records a violation, unless one is already recorded or a mutation test has disabled the check by
+// listing it in blind.
 func (c *Checker) Violate(check, format string, args ...any) {
 	if c.first == nil && !slices.Contains(blind, check) {
 		c.first = &Violation{check, fmt.Sprintf(format, args...), args}

@@ -12,11 +12,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file connects the checker to the model of retention and compaction. A batch
-// that the model has verified counts as the original batches it stands for, so the
-// replication checks compare compacted replicas exactly as they compare others.
-// Logs without a model must never be compacted or expire.
+// This file connects the checker to the cleanup model (cleanup.Log), which is all that "model" means here.
+// A partition has one if its topic has retention or compaction. Any other must never lose a record to them.
+//
+// Replicas compact independently, so they may store the same batch in different forms. The model verifies
+// each form and maps it to its originals, which are the batches as their leader appended them. The
+// replication checks then use the originals, and so need not know about compaction. The model also checks
+// each decision of retention, and the segment files after each rewrite (audit).
 
+// checkLevel names the check that retention and compaction wait for the cluster feature level that
+// introduces them.
 const checkLevel = "nothing expires before the upgrade"
 
 // Host gives the checker what only the simulator knows. Nodes are numbered from 0.
@@ -83,8 +88,8 @@ func (c *Checker) report(n *node, id storage.LogID, f *cleanup.Failure) {
 	}
 }
 
-// misplaced reports whether a failure is explained by injected corruption of the
-// header fields that a batch's CRC does not cover.
+// misplaced reports whether b failed verification only because a fault has corrupted its base offset or
+// leader epoch. The CRC covers neither, so the node could not have detected that.
 func (c *Checker) misplaced(id storage.LogID, b record.Batch) bool {
 	return slices.ContainsFunc(c.Changed, func(file string) bool { return isLogFile(file, id) }) && c.model(id).Misplaced(b)
 }
@@ -155,14 +160,17 @@ func (c *Checker) servedModelled(p history.Partition, b record.Batch) bool {
 	return true
 }
 
-// requireLevel checks that a job is not submitted before the feature level allows it.
+// requireLevel checks that a node does not submit the retention or compaction job j before the cluster has
+// reached metadata.LevelCleanup.
 func (c *Checker) requireLevel(n *node, j job.Job) {
 	if c.Host.Level(n.index()) < metadata.LevelCleanup {
 		c.Violate(checkLevel, "a job at the base level: node %d submits %v", n.id, j)
 	}
 }
 
-// expiring checks a new log start that no client has asked for, which retention must justify.
+// expiring checks a job that raises a log start offset. Up to the model's Deletable offset that is always
+// allowed. Beyond it no client has asked for the deletion, so the topic's retention settings must justify
+// it.
 func (c *Checker) expiring(n *node, j job.RaiseStart) {
 	m := c.model(j.Log)
 	if m == nil || j.Start <= m.Deletable {
@@ -213,9 +221,10 @@ func (c *Checker) compacting(n *node, id storage.LogID, j job.Job) {
 	}
 }
 
-// audit reads a replica's segment files and checks them against the model. It returns nil if there is no
-// model or the files cannot be checked. In the second case it sets the model's Unobserved flag, because
-// the model may have missed a removal.
+// audit reads the segment files in a replica's view, checks them against the model, and returns their
+// content. It returns nil if there is no model, or if a file holds an invalid batch. The model may then
+// miss a removal that the files would have shown, so audit sets its Unobserved flag, which relaxes later
+// checks.
 func (c *Checker) audit(n *node, id storage.LogID, view storage.View) *cleanup.Replica {
 	m, l := c.model(id), n.replica(id)
 	if m == nil {

@@ -14,24 +14,28 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file checks the invariants that span nodes: agreement on committed records, leaders, ISRs
-// and metadata. Logs are compared by chain hash, which covers a batch and all before it. An era
-// is a span of leader epochs between two unclean elections.
-
-// partitionModel is the cluster-wide model of a partition. There is one history of committed
-// records, and every state of every replica must agree with it. Only an unclean election
-// can fork that history, by starting a new era.
+// This file checks the invariants that span nodes, in three parts:
 //
-// Sources: the state checker of TigerBeetle's simulator; the invariants of Kafka's
-// replication in Vanlightly's TLA+ specifications.
+//   - Logs must agree with each other and with the committed records. These checks run when a replica
+//     appends, truncates, advances its high watermark or becomes the leader.
+//   - The metadata must be the same on all nodes, and each partition's leader, ISR and ELR must be valid.
+//     Image runs these checks.
+//   - After the faults have ended, the nodes must converge. Apart describes what still differs.
+
+// partitionModel is the cluster-wide model of a partition. There is one sequence of committed batches, and
+// every state of every replica must agree with it. Only an unclean election can fork that sequence. It
+// starts a new era, which has committed batches and a high watermark of its own.
+//
+// Sources: the state checker of TigerBeetle's simulator; the invariants of Kafka's replication in
+// Vanlightly's TLA+ specifications.
 type partitionModel struct {
 	eras      []*era // sorted by firstEpoch; never empty
 	leaders   map[record.LeaderEpoch]metadata.NodeID
-	chains    map[batchKey]uint64 // chain hash of every batch that was ever durable on a replica
-	written   map[batchKey]written
-	producers map[uint64]uint64 // hash of the producer state, by the log's chain hash plus its origin
-	groups    groupReplays      // used only for __consumer_offsets
-	state     *metadata.Partition
+	chains    map[batchKey]uint64  // chain hash of every batch that was ever durable on a replica
+	written   map[batchKey]written // every batch that any replica has submitted to its disk
+	producers map[uint64]uint64    // hash of the producer state, by the log's chain hash plus its origin
+	groups    groupReplays         // used only for __consumer_offsets
+	state     *metadata.Partition  // the latest that any node has applied
 
 	model       *cleanup.Log  // see Checker.model
 	compactedAt record.Offset // the greatest log end at which a compaction pass began
@@ -61,8 +65,8 @@ func (c *Checker) checkLogMatching(n *node, id storage.LogID, l *replicaState, f
 	t.remember(l.log.entries[min(first, len(l.log.entries)):], true)
 	for _, e := range l.log.entries[min(first, len(l.log.entries)):] {
 		at := batchKey{e.epoch, e.base}
-		// A node with an unreported data loss is exempt, unless its files were altered: relearn has then
-		// rebuilt its model from what it really has.
+		// A node with an unreported data loss is exempt, because its replica model may be outdated. An
+		// altered node is checked all the same, because relearn has rebuilt its model from its files.
 		if chain, ok := t.chains[at]; ok && chain != e.chain && (n.lost == intact || n.altered) {
 			c.Violate("logs match", "%s on node %d: the log up to offset %d of epoch %d differs from another replica's", l.name(id), n.id, e.base, e.epoch)
 		}
@@ -70,9 +74,9 @@ func (c *Checker) checkLogMatching(n *node, id storage.LogID, l *replicaState, f
 	}
 }
 
-// checkProducerState checks that replicas with the same log and the same origin have the same producer
-// state. The origin is the offset at which a log was last empty, so the replica knows no producer from
-// before it. hash is the hash of the replica's producer state at the offset end.
+// checkProducerState checks that replicas with the same log have the same producer state. hash is the hash
+// of this replica's producer state at the offset end. A replica knows no producer from before its origin,
+// the offset at which its log was last empty, so only replicas with the same origin are compared.
 func (c *Checker) checkProducerState(n *node, l *replicaState, id storage.LogID, end record.Offset, hash uint64) {
 	// Skip a log that is empty or that the model does not describe at this moment. The states are also
 	// not comparable if the log was relearned from altered files, or if producers expire.
@@ -105,8 +109,8 @@ func (c *Checker) advanceCommitted(n *node, l *replicaState, id storage.LogID, p
 	if at <= t.highWatermark {
 		return
 	}
-	// This is the first replica with so high a watermark. Its batches up to there become committed. They
-	// must all be in its model, which holds only completed appends.
+	// No replica has had so high a watermark before, so this one's batches up to it become the era's
+	// committed batches. They must all be in its replica model, which holds only completed appends.
 	i, ok := find(l.log.entries, t.highWatermark)
 	for ; ok && i < len(l.log.entries) && l.log.entries[i].id.next <= at; i++ {
 		t.committed = append(t.committed, l.log.entries[i])
@@ -137,7 +141,7 @@ func (c *Checker) checkNewLeader(n *node, l *replicaState, id storage.LogID, p h
 	if !t.eras[i].begun {
 		c.beginEra(t, i, l, p)
 	}
-	// A leader follows the history of its own epoch, and will not truncate in it.
+	// From now on, compare the replica with the committed batches of the era in which it leads.
 	l.enterEra(t, l.epoch, l.log.end(), false)
 	if at := t.eras[i].committedBefore(l.epoch); !l.hasCommitted(t.eras[i], at) {
 		c.Violate("leaders have all committed records", "%s: node %d leads epoch %d with log end %d, below the committed offset %d", p, n.id, l.epoch, l.log.end(), at)
@@ -176,9 +180,9 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 			if n.altered && slices.Contains(part.Restarted, member) {
 				continue // it must not be elected, which checkNewLeader verifies
 			}
-			// A member is exempt while the controller cannot know that it lost data or the unsynced tail
-			// of this log, and while its model describes a log in another directory than the assigned
-			// one.
+			// A member is exempt in three cases: it has an unreported data loss; its replica model
+			// describes a log in another directory than the assigned one; or a power cut took the unsynced
+			// tail of this log, and the controller does not know of the restart yet.
 			if n.lost == intact && c.modelApplies(n, part) && !(n.tailLost && n.replica(id).tailLost) && !n.replica(id).hasCommitted(t, t.highWatermark) {
 				c.Violate("ISR and ELR have all committed records", "%s: node %d is electable with log end %d, below the committed offset %d; %v",
 					p, member, n.replica(id).log.end(), t.highWatermark, part)
@@ -187,12 +191,13 @@ func (c *Checker) checkElectable(id storage.LogID, p history.Partition) {
 	}
 }
 
-// truncated checks a follower's truncation in a leader epoch, and applies it to the model.
+// truncated checks a follower's truncation to the offset end in a leader epoch, and applies it to the
+// replica model.
 //
-// It must drop nothing committed before that epoch, because the leader has all of that. It
-// may drop records committed since: by this leader, if they were still on their way to its
-// disk when it told the follower to truncate, or by a later one. The follower must then be
-// outside the ISR, which checkElectable verifies.
+// The follower must keep everything that was committed before that epoch, because its leader has all of
+// that. It may drop records that were committed since. A later leader may have committed them, or this
+// leader may have been still writing them when it told the follower to truncate. In either case the
+// follower must be outside the ISR, which checkElectable verifies.
 func (c *Checker) truncated(n *node, id storage.LogID, end record.Offset, epoch record.LeaderEpoch) {
 	l := n.replica(id)
 	l.enterEra(c.partition(id), epoch, end, true)
@@ -215,9 +220,9 @@ func (c *Checker) checkDroppedTail(n *node, id storage.LogID, end record.Offset,
 		if e.id.next <= end || e.id.next > committed {
 			continue
 		}
-		// The dropped batch matters only if it is the committed one, and not a divergent one at the same
-		// offset. A corrupt log may be dropped, and so may that of a node with an unreported data loss,
-		// unless its model was rebuilt from altered files.
+		// Dropping a batch is wrong only if it is the committed one, and not a divergent one at the same
+		// offset. Even that is allowed if the log is corrupt, or if the node has an unreported data loss.
+		// As in checkLogMatching, the second exemption does not cover an altered node.
 		if i, ok := find(t.committed, e.base); ok && t.committed[i].chain == e.chain && (n.lost == intact || n.altered) && !l.damaged {
 			c.Violate("committed records are not truncated", "%s on node %d: truncated to %d in epoch %d, below the committed offset %d", l.name(id), n.id, end, epoch, committed)
 			break
@@ -240,7 +245,8 @@ func (c *Checker) Image(node int, m metadata.Image) (moved bool) {
 		c.Violate("metadata offset is monotonic", "node %d: from offset %d to %d", n.id, n.image, at)
 	}
 	n.image = at
-	// Offsets up to lostOffset may be used again after the loss of a quorum; see QuorumLost.
+	// Nodes at the same offset must have the same image. Offsets up to lostOffset are exempt, because a
+	// quorum that was recovered after its loss may use them again (see QuorumLost).
 	if hash, ok := c.hashes[at]; ok && hash != m.Hash() && at > c.lostOffset {
 		c.Violate("nodes agree on metadata", "node %d at offset %d: %#x, another has %#x", n.id, at, m.Hash(), hash)
 	}
@@ -369,18 +375,21 @@ func (c *Checker) checkTransition(name history.Partition, old, p *metadata.Parti
 	case p.LeaderEpoch == old.LeaderEpoch && p.Leader != old.Leader:
 		c.Violate("a leader change bumps the epoch", "%s: from %v to %v", name, old, p)
 	}
-	// A node may apply several changes at once, of which only the last is seen here, so the reassignment
-	// checks require consecutive partition epochs. First, a replica that is new must be in Adding or in
-	// the ISR.
+	// Two checks of reassignments follow. A node may apply several changes at once, of which only the last
+	// is seen here, so both apply only if the partition epochs are consecutive.
+	//
+	// First, a new replica must be in Adding or in the ISR.
 	for _, n := range p.Replicas {
 		if contains := func(list []metadata.NodeID) bool { return slices.Contains(list, n) }; p.Epoch == old.Epoch+1 && !contains(old.Replicas) && !contains(p.Adding) && !contains(p.ISR) {
 			c.Violate("a new replica is being added or in the ISR", "%s: from %v to %v", name, old, p)
 		}
 	}
-	// Second, a reassignment may complete only when all its target replicas are in the ISR. moves says
-	// that the old state had a real reassignment: a replica in both Adding and Removing was abandoned,
-	// and does not count. ended says that it has completed and was not cancelled: nothing is in progress,
-	// the added replicas are present, and the removed ones are gone.
+	// Second, a reassignment may complete only when all its target replicas are in the ISR.
+	//
+	// moves says that old has a reassignment in progress. A replica in both Adding and Removing belongs to
+	// an abandoned one, and does not count. ended says that p shows the reassignment as completed rather
+	// than cancelled: nothing is in progress, the added replicas are present, and the removed ones are
+	// gone.
 	moves, ended := false, p.Epoch == old.Epoch+1 && len(p.Adding)+len(p.Removing) == 0
 	for _, n := range slices.Concat(old.Adding, old.Removing) {
 		adds, removes := slices.Contains(old.Adding, n), slices.Contains(old.Removing, n)

@@ -10,8 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// The model of a replica describes its log in one data directory. Logs of the partition in other
-// directories are the copies of a move, or leftovers; their jobs are not modelled.
+// This file follows replicas on nodes with several data directories. A node moves a replica to another
+// directory (KIP-113) in three steps: CopyIn jobs write a copy there, an Import job turns the finished copy
+// into a log, and a Delete job removes the source.
+//
+// A node can thus have logs of one partition in several directories. The replica model describes only the
+// one in replicaState.dir. Jobs for the others are called unmodelled, and the checker ignores them. When
+// the node starts to use the log in another directory, relocate makes the model follow.
 
 // dirState is what the checker has observed of one data directory.
 type dirState struct {
@@ -29,8 +34,9 @@ type logInDir struct {
 // maxDirs is the most directories that a simulated node has.
 const maxDirs = 4
 
-// modelledLog returns the log whose model a job changes or is checked against, or false if there is none.
-// CopyIn and Import have none, because they write the copy of a move.
+// modelledLog returns the log whose replica model a job changes or is checked against, or false if there is
+// none. Those are appends, repairs in place (Patch), and the jobs that remove or replace segments. CopyIn
+// and Import are excluded, because they write the copy of a move.
 func modelledLog(j job.Job) (storage.LogID, bool) {
 	switch j := j.(type) {
 	case job.Append:
@@ -43,9 +49,9 @@ func modelledLog(j job.Job) (storage.LogID, bool) {
 	return job.DropsSegments(j)
 }
 
-// followSubmission tracks which directory holds a replica when a job is submitted there, and counts the
-// job as outstanding. It returns false if the job is for a log of the partition in another directory,
-// which the caller must then ignore.
+// followSubmission is called for each job that is submitted to dir. If the job shows that the replica has
+// changed directories, it relocates the model. It then counts the job, so that followResult can match its
+// result. It returns false for an unmodelled job, which the caller must ignore.
 func (c *Checker) followSubmission(n *node, dir job.Dir, j job.Job) bool {
 	id, ok := modelledLog(j)
 	if !ok {
@@ -83,9 +89,9 @@ func (c *Checker) hosts(n *node, id storage.LogID) bool {
 	return ok && slices.Contains(p.Replicas, n.id)
 }
 
-// followResult updates the counts of outstanding jobs with a job's result, and notes a completed import,
-// which is the last step of copying a log to another directory. It returns false if the job was for a log
-// outside the replica's directory, which the caller must then ignore.
+// followResult is called with each job's result. It notes a completed import, and takes the job off the
+// count to which followSubmission added it. It returns false for an unmodelled job, which the caller must
+// ignore.
 func (c *Checker) followResult(n *node, r *job.Result) bool {
 	if j, ok := r.Job.(job.Import); ok && r.Err == nil {
 		n.replica(j.Log).imported = &importedLog{r.Dir, r.View}
@@ -141,8 +147,10 @@ func (c *Checker) relocate(n *node, id storage.LogID, dir job.Dir) *replicaState
 	if rec := n.copies[logInDir{dir, id}]; rec != nil {
 		assert.Reached("checker: a log is opened in another directory after a restart")
 		mark, _ := rec.SalvageMark()
-		// The model is unknown until it is rebuilt from what recovery found. That is possible if the log
-		// is intact, only lacks bytes that a repair can restore, or is a salvaged prefix.
+		// Rebuild the model from the log that recovery found in dir. That needs valid offsets, which a log
+		// has if it is intact, if it only lacks bytes that a repair can restore (Incomplete), or if its
+		// intact batches were salvaged without a hole (Prefix). Otherwise the model stays marked as
+		// unknown.
 		if l.unknown = true; rec.Damage == nil || rec.Incomplete || mark.Prefix {
 			c.relearn(n, id, rec.View)
 			c.checkLogMatching(n, id, l, 0)
@@ -196,7 +204,8 @@ func (c *Checker) MayKeepCopy(node int, dir job.Dir, id storage.LogID) bool {
 	return c.nodes[node].longerCopies[logInDir{dir, id}]
 }
 
-// opened notes the copies that are longer than a log that the running process has opened.
+// opened records that the running process has opened the log in dir, which ends at end. It notes each other
+// directory with a longer log of that partition, for MayKeepCopy.
 func (n *node) opened(id storage.LogID, dir job.Dir, end record.Offset) {
 	for other := range job.Dir(maxDirs) {
 		if key := (logInDir{other, id}); other != dir && n.copies[key] != nil && n.copies[key].View.End() > end {

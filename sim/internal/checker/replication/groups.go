@@ -12,12 +12,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// groupReplays computes the expected group state of a __consumer_offsets partition: the
-// hash of a coordinator shard that has only replayed the log. Logs with the same chain hash
-// (a hash of all their batches) are identical, so every coordinator that ever had such a
-// log is compared with one hash.
-//
-// The shard gets no cluster metadata, because replay must not depend on it.
+// This file checks that a group coordinator's state depends only on its log. A shard holds the groups of
+// one __consumer_offsets partition. The checker keeps the records of each append to such a partition in the
+// replica model, replays them into a shard of its own, and compares the hashes of the two shards.
+
+// groupReplays computes the expected state hashes of one partition. It caches them by the log's chain hash,
+// so each distinct log is replayed only once, whichever coordinators have it. Its shard gets no cluster
+// metadata, because replay must not depend on that.
 type groupReplays struct {
 	sums  map[uint64]uint64 // state hash, by chain hash
 	shard *group.Shard      // has replayed the log whose chain hash is at
@@ -62,10 +63,10 @@ func (c *Checker) checkGroupShard(n *node, g coordinator.Glance) {
 		return // the coordinator has not seen the leader change yet
 	}
 	inFlight, chain, ok := l.inFlightToEnd()
-	// The model can replay only a log of which it has every record from offset 0.
+	// A replay needs every record from offset 0 to the log end. Compaction does not prevent that: it leaves
+	// the log start alone, and the replica model keeps the records that it removed. A shard that was loaded
+	// from a compacted log must therefore equal a replay of all records.
 	if !ok || l.log.start > 0 || l.log.origin > 0 {
-		// Compaction leaves the log start alone, and the entries hold the records it
-		// removed: a shard loaded from a compacted log must equal a replay of them all.
 		return
 	}
 	c.Replayed++
@@ -88,8 +89,8 @@ func (l *replicaState) inFlightToEnd() ([]entry, uint64, bool) {
 	var inFlight []entry
 	end, chain := l.log.end(), l.log.chain()
 	for end < l.logEnd {
-		// Of two batches at one offset, the earlier was rejected and its result is
-		// outstanding.
+		// Search from the newest. If two batches have the same offset, the disk rejected the earlier one,
+		// and that result has not been delivered yet.
 		i := len(l.log.inFlight) - 1
 		for i >= 0 && l.log.inFlight[i].base != end {
 			i--

@@ -15,8 +15,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// This file follows each node through its events, disk jobs and recoveries, and checks each
-// replica against the model of its log. A partition.Glance is a snapshot of a replica's status.
+// This file follows each node through its life. The simulator calls:
+//
+//   - Step, Touched or Table after an event. They pass each replica's status to checkReplica.
+//   - Submitted and Done for each disk job. They apply the job to the replica model, which is all that
+//     "model" means here.
+//   - Ended when a process exits, and Wiped or Unsynced when a fault takes data from its disk.
+//   - DirRecovered when the next process has read a data directory. It compares each log with its model.
+//   - Serves while a process is ready for clients.
 
 // node is what the checker has observed of one node.
 type node struct {
@@ -32,8 +38,8 @@ type node struct {
 	lost loss
 	// altered says that its files were changed at some time; see Altered.
 	altered bool
-	// uncleanStart means that the latest process started after an unclean shutdown, and
-	// recovering that it has not recovered a directory yet.
+	// uncleanStart says that the latest process started after an unclean shutdown. recovering says that a
+	// process has exited, and its successor has not recovered any directory yet.
 	uncleanStart, recovering bool
 	// tailLost means that a power loss dropped the tail of some log. The cluster does not
 	// know that until a process serves.
@@ -42,9 +48,9 @@ type node struct {
 	dirs     [maxDirs]dirState
 	usedDirs int // how many of them were ever recovered
 	// A node may have logs of one partition in several directories, but only the one in the replica's
-	// directory has a model. unmodelled counts the outstanding jobs of the others. copies has the logs of
-	// all directories as the running process has recovered them, until it deletes them.
-	unmodelled   map[logInDir]int
+	// directory has a model (see dirs.go). unmodelled counts the outstanding jobs for the others.
+	unmodelled map[logInDir]int
+	// copies has the logs of all directories as the running process recovered them, until it deletes them.
 	copies       map[logInDir]*storage.RecoveredLog
 	longerCopies map[logInDir]bool // see MayKeepCopy
 }
@@ -53,44 +59,44 @@ type node struct {
 type loss uint8
 
 const (
-	intact           loss = iota
-	lostUnreported        // cleared when a process serves
-	lostWhileRunning      // becomes lostUnreported when the running process exits
+	intact           loss = iota // it has lost nothing, or the controller knows of the loss
+	lostUnreported               // becomes intact when a process serves
+	lostWhileRunning             // the running process found corruption; becomes lostUnreported when it exits
 )
 
-// replicaState is what the checker has observed of one replica: its state in the running process, and
-// what must survive into the next one. The offsets, the epoch, leads and damaged (the log is corrupt) are
-// those of the replica's last checked status. hashedAt is -1 if the hash in producers is no longer valid.
+// replicaState is what the checker has observed of one replica: its state in the running process, and what
+// must survive into the next one.
 type replicaState struct {
 	topic string
-	log   logModel
+	log   logModel // the batches that its disk must hold
 
 	dir         job.Dir      // holds the log
-	outstanding int          // modelled jobs without a final result
-	seenOpen    bool         // in the running process
-	imported    *importedLog // by the running process, or nil
+	outstanding int          // jobs for the log in dir that have no final result yet
+	seenOpen    bool         // the running process has shown a status for it
+	imported    *importedLog // its finished copy in another directory during a move, or nil
 
+	// highWatermark, logStart, logEnd, epoch, leads and damaged are from the last status that was checked.
 	highWatermark record.Offset
-	committed     record.Offset // the highest high watermark of all processes
+	committed     record.Offset // the highest highWatermark over all processes; recovery must reach it
 	logStart      record.Offset
 	logEnd        record.Offset // including appends in flight
 	epoch         record.LeaderEpoch
 	leads         bool
-	era           int  // index in partitionModel.eras of the history that it follows
-	unsure        bool // it truncated in that era and has not learned the high watermark since
-	wasTruncated  bool // by the running process
-	tailLost      bool // by a power loss, and it has not caught up to the committed offset since
-	unknown       bool // its files were altered, and no recovery has found it intact since
-	incomplete    bool // its files were altered, and it has not caught up to the committed offset since
-	damaged       bool
+	era           int                     // the era that it is compared with, as an index in partitionModel.eras
+	unsure        bool                    // it truncated in that era and has not learned the high watermark since
+	wasTruncated  bool                    // by the running process
+	tailLost      bool                    // by a power loss, and it has not caught up to the committed offset since
+	unknown       bool                    // its files were altered, and the model has not been rebuilt since
+	incomplete    bool                    // its files were altered, and it has not caught up to the committed offset since
+	damaged       bool                    // the node reports the log as corrupt
 	leftDamaged   bool                    // damaged when the last process exited; cleared by recovery
 	foundDamage   string                  // corruption that a job of this process reported, until a repair begins
 	damageEpoch   metadata.PartitionEpoch // partition epoch at which it last reported corruption, or -1
 	deleting      bool                    // a job to delete it was submitted
 	truncations   []truncation            // submitted Truncate and Reset jobs that are pending or in doubt
-	hashedAt      record.Offset           // the log end at which producers was hashed
+	hashedAt      record.Offset           // the log end at which producers was computed; -1 if that is outdated
 	producers     uint64                  // hash of the producer state
-	groupsAt      record.Offset           // the log end at the last check of its groups
+	groupsAt      record.Offset           // for __consumer_offsets, the log end when Groups last checked it
 }
 
 // truncation is a Truncate or Reset job, with the leader epoch in which it was submitted.
@@ -136,7 +142,7 @@ func (c *Checker) Step(node int, t *partition.Table) {
 	})
 }
 
-// Track records which partitions a node's table touches, for Touched.
+// Track makes a node's table of partitions report each one that an event touches, for Touched.
 func (c *Checker) Track(node int, t *partition.Table) {
 	n := c.nodes[node]
 	t.Touched = func(id storage.LogID) { n.touched = append(n.touched, id) }
@@ -240,8 +246,9 @@ func (c *Checker) checkReplica(n *node, g partition.Glance) {
 // below it. Unless sameEpoch is set, it may have advanced in the previous leader epoch. An advance is
 // left for a later call while a truncation is pending, because the model still has the old log.
 func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Glance, p history.Partition, sameEpoch bool) {
-	// The node was elected uncleanly and replaced within one step. Its high watermark may come from that
-	// era, which the checker never saw begin, so it cannot be checked.
+	// A node may apply its own unclean election and that of its successor in one step. The checker then
+	// never saw it lead, and has no committed batches for that era. The high watermark may come from that
+	// era, so it is recorded without a check.
 	if t := c.partition(g.Log); !sameEpoch && t.electedBetween(n.id, l.era, t.eraOf(l.epoch)) {
 		assert.Reached("checker: unclean leader replaced before it was seen to lead")
 		l.highWatermark = g.HighWatermark
@@ -258,9 +265,10 @@ func (c *Checker) observeHighWatermark(n *node, l *replicaState, g partition.Gla
 }
 
 // damaged handles a node's report that a log is corrupt. That is a violation unless an injected fault
-// explains it: corrupted bytes (Rotten), altered files or read errors. On a single node, real corruption
-// is unrepairable. In a cluster it counts as a data loss of this node, and sets Gone if no other replica
-// can replace it.
+// explains it: corrupted bytes (Rotten), altered files or read errors.
+//
+// A single node has no other copy to repair the log from, so the partition is added to Damage. In a cluster
+// the corruption counts as a data loss of this node, and sets Gone if no other ISR or ELR member is intact.
 func (c *Checker) damaged(n *node, p history.Partition, what string) {
 	c.Gone = c.Gone || !c.singleNode() && c.noIntactCandidate(n, c.names[p])
 	if part, ok := c.newest.Partition(c.names[p].Topic, p.Index); ok {
@@ -281,10 +289,10 @@ func (c *Checker) damaged(n *node, p history.Partition, what string) {
 	}
 }
 
-// noIntactCandidate reports whether, when n loses a log, the partition has other ISR or ELR members but
-// none with an intact copy. Each has lost records or reported corruption, possibly in an earlier process,
-// and the metadata does not show it yet. It returns false if n is not an ISR or ELR member itself, or if
-// an unclean election can replace it.
+// noIntactCandidate is called when the ISR or ELR member n loses a log. It reports whether the partition
+// has other such members, but none with an intact copy. That happens when faults hit several replicas
+// before the controller has learned of any. It returns false if n is not a member, or if an unclean
+// election can replace it.
 func (c *Checker) noIntactCandidate(n *node, id storage.LogID) bool {
 	part, ok := c.newest.Partition(id.Topic, id.Partition)
 	if c.uncleanAllowed[history.Partition{Topic: n.replica(id).topic, Index: id.Partition}] {
@@ -354,8 +362,9 @@ func (c *Checker) Done(node int, r job.Result) {
 	if !c.followResult(n, &r) {
 		return
 	}
-	// Corruption that a job reports must take the log out of service or start a repair, which
-	// checkReplica verifies. The jobs with a case of their own are exempt from that.
+	// If a job has found corruption, the node must take the log out of service or start a repair.
+	// noteDamage records the finding so that checkReplica can verify that. The jobs listed by name are
+	// exempt.
 	switch r.Job.(type) {
 	case job.ReadBatches: // its move may have been cancelled
 	case job.Scrub: // it may leave a corrupt log in service
@@ -584,9 +593,9 @@ func (c *Checker) DirRecovered(node int, dir job.Dir, r *storage.Recovered, clea
 				n.lost = lostUnreported
 			}
 		}
-		// Skip the checks of a corrupt log, with two exceptions whose offsets are valid: an incomplete
-		// log, which a repair can restore, and the salvaged prefix of an altered log, which a follower
-		// can continue.
+		// Skip the checks of a corrupt log, unless its offsets are still valid. They are if the log only
+		// lacks bytes that a repair can restore (Incomplete), or if its files were altered and it was
+		// rebuilt from the intact batches without a hole (Prefix).
 		if mark, _ := l.SalvageMark(); l.Damage != nil && !l.Incomplete && !(mark.Prefix && state.unknown) {
 			if !l.Unread { // otherwise the next process may find all of it
 				state.log.truncate(end)

@@ -10,15 +10,22 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// logModel is the model of one replica's log: what its disk must hold, according to the jobs
-// that wrote it. The entries are contiguous, and the first may begin below start.
+// logModel is the model of one replica's log: what its disk must hold, according to the jobs that wrote it.
+//
+// Each batch is an entry. It is in inFlight from the submission of its append until the result. Success
+// moves it to entries. A failure that may still have changed the disk moves it to inDoubt, and any other
+// failure discards it. After a restart, recovered requires the log to hold all of entries, and allows it to
+// continue with batches from the other two lists.
+//
+// The batches in entries are contiguous, and the first may begin below start. They are always the batches
+// as their leader wrote them, even if compaction has since rewritten them on disk.
 type logModel struct {
 	// start is the log start offset.
 	start         record.Offset
 	base          uint64          // the chain hash before the first entry
 	origin        record.Offset   // the offset at which the log was last empty; the replica never had earlier records
 	entries       []entry         // completed appends, and batches found by recovery
-	inFlight      []entry         // submitted appends without a result; their chains are unset
+	inFlight      []entry         // submitted appends without a result; their chain hashes are not set
 	inDoubt       []entry         // appends that failed but may have reached the disk
 	pendingStarts []record.Offset // submitted log start offsets that are pending or in doubt
 
@@ -26,7 +33,7 @@ type logModel struct {
 	// one.
 	beforeOrigin uint64
 	compacted    bool // the files lack records of some entries
-	relearned    bool // rebuilt by relearn; its knowledge of producers before start is unknown
+	relearned    bool // rebuilt from altered files, so its producer state is not checked
 }
 
 // entry is one batch of a model log.
@@ -72,9 +79,10 @@ func (g *logModel) chain() uint64 {
 	return g.base
 }
 
-// beginsWithin reports whether the log is empty and was reset to an offset within e. Only a gap batch can
-// be appended from there. That is an empty batch that stands for records that compaction has removed, and
-// the model holds the original batch e in its place.
+// beginsWithin reports whether the log is compacted and empty, and its origin lies inside e. That happens
+// when a follower restarts its log at the leader's log start offset, and compaction has emptied the batch
+// there. The follower then fetches an empty batch that begins at the origin. The model stores the original
+// batch e for it, although e begins earlier.
 func (g *logModel) beginsWithin(e entry) bool {
 	return g.compacted && len(g.entries) == 0 && e.base < g.origin && g.origin < e.id.next
 }
@@ -229,8 +237,8 @@ func (g *logModel) recovered(start, end record.Offset) string {
 		if len(g.entries) == 0 && !slices.Contains(raising, start) {
 			at = start
 		}
-		// Of two batches at one offset, the earlier was rejected and its result is
-		// outstanding.
+		// Search from the newest. If two pending batches have the same offset, the disk rejected the
+		// earlier one, and the process ended before it got that result.
 		i := len(pending) - 1
 		for i >= 0 && pending[i].base != at && !g.beginsWithin(pending[i]) {
 			i--

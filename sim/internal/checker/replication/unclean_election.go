@@ -9,6 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file models elections that may lose committed records. Applied sees each one in the metadata and
+// creates an era for it. The era begins later, when a node first acts as its leader, because only then is
+// it known which records that leader has (beginEra). Each replica is compared with the era that it was in
+// until it leads in the new era or agrees with that era's leader (enterEra).
+
 // era is a range of a partition's leader epochs within which committed records are never
 // lost. Each era but the first starts with the election of a leader that may lack committed
 // records, and inherits only the prefix that this leader has.
@@ -17,7 +22,7 @@ type era struct {
 	elected       metadata.NodeID    // the leader that it chose
 	begun         bool               // a node has acted as leader in this era; always true of the first
 	alternatives  []metadata.NodeID  // ISR and ELR members that could have been elected without loss
-	ofAlteredCopy bool               // the election was of an altered replica; see SingleCopy
+	ofAlteredCopy bool               // the election looked clean, but the leader's files were altered
 	// highWatermark is the highest that any replica has had in this era.
 	highWatermark record.Offset
 	committed     []entry       // all batches below highWatermark, from the replica that first committed them
@@ -109,9 +114,9 @@ func (c *Checker) beginEra(t *partitionModel, i int, l *replicaState, p history.
 // enterEra moves a replica to the era of a leader epoch, once it leads or agrees with its leader. The new
 // era may lack the committed records from end on, so the replica's high watermark is lowered to end.
 //
-// unsure means that the replica has truncated its log, and may truncate again before a leader of the era
-// tells it the high watermark. A call for the replica's current era has an effect only while it is
-// unsure.
+// Within one era the high watermark is normally lowered only once. But a follower may need several
+// truncations to find where its log diverges. A truncation therefore passes unsure, which lets the next
+// call for the same era lower it again.
 func (l *replicaState) enterEra(t *partitionModel, epoch record.LeaderEpoch, end record.Offset, unsure bool) {
 	if i := t.eraOf(epoch); i > l.era || i == l.era && l.unsure {
 		l.era, l.unsure = i, unsure
@@ -196,13 +201,13 @@ func (c *Checker) Applied(d metadata.Delta) {
 // records. The controller marks such a leader as Recovering (KIP-704), but old and next may be several
 // changes apart.
 func isUncleanElection(old, next *metadata.Partition) bool {
-	// The mark is new, or changes were skipped in which it may have been set again. For example, the
-	// controller's own node may be removed and elected again in what an observer sees as one change.
+	// The election is unclean if Recovering has just been set. It also counts as unclean if the flag was
+	// set already but changes were skipped, because the flag may have been cleared and set again in those.
 	if next.Leader != metadata.NoNode && next.Recovering && (!old.Recovering || next.Epoch > old.Epoch+1) {
 		return true
 	}
-	// Otherwise the leader must come from outside the ISR and the ELR. Even that is clean if the previous
-	// leader added it to the ISR in the same change, so it must also be marked or be alone in the ISR.
+	// A leader from outside the ISR and the ELR is not enough evidence, because the previous leader may
+	// have added it to the ISR in the same change. It must also be Recovering or alone in the ISR.
 	return next.Leader != metadata.NoNode && !slices.Contains(old.ISR, next.Leader) && !slices.Contains(old.ELR, next.Leader) &&
 		(next.Recovering || len(next.ISR) == 1)
 }

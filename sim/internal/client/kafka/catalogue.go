@@ -6,12 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Catalogue gives each partition that a group member can own a single number across all topics:
-// the topic's position times numbersPerTopic, plus the partition index. Members consume only the
-// first topic, whose numbers equal its partition indexes.
+// Catalogue gives each partition of any topic a single number, so that a group member's assignment can be a
+// plain list of numbers. Topics get positions in the order in which they are first seen. A partition's
+// number is its topic's position times numbersPerTopic, plus its index.
+//
+// The first topic has position 0, so its numbers equal its partition indexes. Members may be assigned
+// partitions of any topic, but fetch and commit only those of the first.
 type Catalogue struct {
 	TopicName func(id [16]byte) string // "" for a deleted topic
-	topics    [][16]byte
+	topics    [][16]byte               // topic ids, by position
 }
 
 // numbersPerTopic exceeds the partitions of any topic.

@@ -10,8 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// Fetcher fetches partitions of one topic through an incremental fetch session per node
-// (KIP-227). Only one request per node may be in flight.
+// Fetcher fetches partitions of one topic through an incremental fetch session per node (KIP-227). Only one
+// request per node may be in flight.
+//
+// A session begins with a full fetch, which names every partition. Later requests and responses name only
+// the partitions that have changed, so the Fetcher remembers the rest. It also checks the broker, which
+// must not end a session without a cause, and must serve its partitions in rotation.
 //
 // Source: FetchSessionHandler of Kafka 3.
 type Fetcher struct {
@@ -29,17 +33,20 @@ type fetchSession struct {
 	conn      simnet.ConnID      // of the last response
 	parts     []sessionPartition // as of the last request
 	busy      bool               // a request is in flight
-	responses int                // incremental ones so far
+	responses int                // the number of incremental responses in this session
 }
 
-// sessionPartition is a partition of a session: its parameters as last requested, and what is needed to
-// check that the broker serves it fairly.
+// sessionPartition is a partition of a session, with its fetch parameters as last requested.
+//
+// A response has a size limit, so it may pass over a partition. The broker must then give that partition
+// priority, so it cannot be passed over more often in a row than the session has partitions. starved and
+// omitted count two ways of being passed over, and most is the limit of both.
 type sessionPartition struct {
 	kmsg.FetchRequestTopicPartition
 	reported kmsg.FetchResponseTopicPartition // the last state that the broker reported
-	starved  int                              // consecutive responses with records only for others, although it has some
-	omitted  int                              // consecutive responses that omitted it while its state was unknown
-	most     int                              // the most partitions in the session during those responses; limits both counts
+	starved  int                              // consecutive responses without its records, although it has some
+	omitted  int                              // consecutive responses that omitted it before its offsets were known
+	most     int                              // the most partitions that the session had during those responses
 }
 
 // NewFetcher returns a fetcher without sessions.
@@ -53,8 +60,8 @@ const evictable = 2 * time.Minute
 // establishedAfter is the number of incremental responses that show that a session works.
 const establishedAfter = 3
 
-// Established reports whether the session with a node works, or the node has declined one. In the second
-// case a full fetch has succeeded and left the epoch at 0.
+// Established reports whether the session with a node has had establishedAfter incremental responses. It is
+// also true if the node has declined a session, which shows as epoch 0 after a full fetch has succeeded.
 func (f *Fetcher) Established(node int) bool {
 	s := &f.sessions[node]
 	return s.responses >= establishedAfter || !s.busy && s.epoch == 0 && len(s.parts) > 0
@@ -227,9 +234,8 @@ func (s *fetchSession) update(a *fetchExchange, conn simnet.ConnID, safe bool) s
 	return ""
 }
 
-// update applies a response, which may omit the partition, and returns what is wrong with it, or "".
-// The broker must rotate through the session's partitions, so none may wait for more responses
-// than there are partitions.
+// update applies a response, which may omit the partition. It returns "", or what is wrong if the broker
+// has passed over the partition too often.
 func (f *sessionPartition) update(a *fetchExchange) string {
 	f.reported.RecordBatches = nil
 	if f.starved+f.omitted == 0 {
@@ -240,7 +246,8 @@ func (f *sessionPartition) update(a *fetchExchange) string {
 	case got != nil:
 		f.reported, f.omitted = *got, 0
 	case f.reported.HighWatermark < 0 && a.belowMaxBytes():
-		// It may be omitted while disk reads for others are expected to fill the response.
+		// The response has room, and the client does not know the partition's offsets. The broker may still
+		// omit it for a while, because it expects the disk reads for other partitions to fill the response.
 		if f.omitted++; f.omitted > f.most {
 			return "keeps omitting a partition"
 		}

@@ -18,37 +18,43 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Member is a consumer in a group. It joins, reads and commits. Until StopMisbehaving it also stalls beyond
-// its session timeout, crashes, leaves and returns. A Member thus stands for a series of processes. It
-// reports what it is assigned and what it revokes to the ownership checker.
+// Member is a consumer in a group. It joins, fetches and commits. Until StopMisbehaving it also stalls
+// beyond its session timeout, crashes, leaves and returns. A Member thus stands for a series of processes.
 //
 // It acts in turns, which are the times at which the run's schedule calls Happen. Each turn sends at most
 // one membership request (a join, a sync or a heartbeat), whose response schedules the next turn. Commits
 // and fetches run beside those requests.
+//
+// The member reports to the ownership checker, which verifies that no partition has two owners. A
+// successful sync or heartbeat confirms the member's assignment. The member then tells the checker which
+// partitions it owns, and for how long the coordinator cannot expire it (reportAssignment). It also reports
+// each revocation (drop), and each error that says that it was removed from the group (expelled).
 type Member struct {
-	k       *kernel.Kernel
-	fast    *kafka.Cluster // for requests that return at once
-	slow    *kafka.Cluster // for JoinGroup and SyncGroup
+	k *kernel.Kernel
+	// fast and slow are separate sets of connections. JoinGroup and SyncGroup may block for a whole
+	// rebalance, so they use slow and do not delay the other requests.
+	fast    *kafka.Cluster
+	slow    *kafka.Cluster
 	turns   *schedule.Turns
 	rng     *rand.Rand // random stream of the current turn (scheduled action)
 	cfg     Config
 	checker *ownership.Judge
 
 	number        int // distinguishes the members of a run
-	incarnation   int // counts the calls of newID
+	incarnation   int // counts the calls of newID, so that outdated fetch responses are ignored
 	identity      ownership.Member
 	state         memberState
 	generation    int32          // the generation or member epoch; -1 outside the group
 	confirmed     ownership.Told // the response that last confirmed owned; zero if it must rejoin
-	owned         []int32        // sorted, numbered by the Catalogue
+	owned         []int32        // its partitions, sorted, as numbered by cfg.Catalogue
 	revoking      []int32        // the part of owned that it must revoke (KIP-848)
 	revokeAt      clock.Instant  // when it will revoke them
 	revocations   int            // counts the calls of drop that revoked something
-	lost          int            // requests with an unknown outcome since the last confirmation
+	lost          int            // membership requests with an unknown outcome since the last confirmation
 	unanswered    clock.Instant  // when the first heartbeat since the last response was sent
 	rebalanceFrom clock.Instant  // the earliest time at which its rebalance timeout can have started
-	full          bool           // the next heartbeat sends every field
-	protocol      *string        // of the generation
+	full          bool           // the next KIP-848 heartbeat also sends the optional fields
+	protocol      *string        // the classic protocol name that JoinGroup returned
 	// plan is the assignment that it has computed as the leader, until SyncGroup succeeds.
 	plan         []kmsg.SyncGroupRequestGroupAssignment
 	leads        bool            // it is the leader of this classic generation
@@ -76,8 +82,8 @@ type Config struct {
 	Catalogue    *kafka.Catalogue // Topic is its first topic
 	Choices      []Subscription   // subscriptions to draw from under KIP-848; only Topic if empty
 	Instance     string           // of a static member, or empty
-	Consumer     bool             // KIP-848
-	Cooperative  bool             // classic protocol only
+	Consumer     bool             // use the consumer protocol (KIP-848) instead of the classic one
+	Cooperative  bool             // in the classic protocol, keep partitions during a rebalance
 	Twin         bool             // another process has the same instance id
 	Mixed        bool             // the group has members of both protocols
 	Session      time.Duration    // the session timeout
@@ -308,10 +314,14 @@ func (m *Member) ask(c *kafka.Cluster, req kmsg.Request, answer func(resp kmsg.R
 	})
 }
 
-// expelled asks the ownership checker whether the coordinator was allowed to remove the member.
-// The check is skipped after two lost responses, because the first may have demanded a
-// revocation that the member never saw. It is also skipped for ILLEGAL_GENERATION if the
-// member's generation is unconfirmed, or if the group may have switched protocols.
+// expelled is called with an error that says that the member is not in the group or its generation. The
+// ownership checker then verifies that a timeout can have expired. The check is skipped where the member
+// cannot know its deadline:
+//
+//   - Two or more requests have an unknown outcome. The first response may have demanded a revocation, and
+//     so started a rebalance timeout, that the member never saw.
+//   - The error is ILLEGAL_GENERATION, and either no response has confirmed the member's generation or the
+//     group may have switched protocols.
 func (m *Member) expelled(code int16) {
 	if m.lost < 2 && (code != kafka.CodeIllegalGeneration || m.generation == m.confirmed.Generation && !m.cfg.Mixed) {
 		m.checker.Expelled(m.identity, m.confirmed, m.k.Now(), kafka.CodeName(code))

@@ -1,4 +1,10 @@
-// Package schedule decides when clients act, and records it so that a run can be shrunk.
+// Package schedule decides when clients act, and records it so that a run can be replayed and shrunk.
+//
+// A turn is one opportunity for a client to start an operation. The load is the first phase of a run, in
+// which clients work while faults are injected. In a fresh run each turn follows a random pause, and the
+// turns of the load are recorded. A plan (plan.Plan) can list such turns, and is then called decided:
+// during the load, clients take exactly those turns. Shrinking removes turns from the plan of a failed run,
+// to find a smaller run that still fails.
 package schedule
 
 import (
@@ -12,16 +18,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-// Schedule decides when clients take their turns during the load phase. A turn is one opportunity for a
-// client to start an operation. Turns follow random pauses, unless the plan lists them (Plan.Decided),
-// as it does when a run is replayed or shrunk.
+// Schedule holds the plan of a run, and records the turns that all its clients take during the load.
 type Schedule struct {
 	k          *kernel.Kernel
 	since, end clock.Instant // of the load
 	plan       *plan.Plan
 
-	// Taken lists the turns at which a client acted. It also has each client's last turn, since
-	// these determine the order of the clients after the load.
+	// Taken lists the turns of the load in which a client acted. It also has each client's last turn even
+	// if that was idle, because the last turns determine the order in which the clients act after the load.
 	Taken []plan.Turn
 }
 
@@ -56,16 +60,16 @@ type Turns struct {
 	schedule *Schedule
 	client   string
 	left     []plan.Turn   // planned and not taken yet
-	n        uint64        // number of the current turn, from 1
-	at       time.Duration // its planned time
-	idle     bool          // the client did nothing in the last turn
+	n        uint64        // number of the current turn, from 1; selects its random stream
+	at       time.Duration // its time since the start of the load
+	idle     bool          // Record has not been called for the client's latest entry in Schedule.Taken
 	over     bool          // the load has ended, and n has restarted
 }
 
-// Schedule sets the timer for the client's next turn, which calls to.Happen(Turn, arg). During the load, the
-// time is that of the client's next planned turn. If none is left, a decided plan gives the client no more
-// turns until the load ends, and otherwise the turn follows after pause. After the load it always follows
-// after pause.
+// Schedule sets the timer for the client's next turn, which calls to.Happen(Turn, arg). The turn normally
+// follows after pause. During the load, the client's next planned turn takes precedence. If a decided plan
+// has none left, the client waits for the end of the load. No turn that is scheduled during the load is
+// later than just after its end.
 func (t *Turns) Schedule(pause time.Duration, to kernel.Handler, arg uint64) {
 	r := t.schedule
 	at := r.k.Now().Add(pause)

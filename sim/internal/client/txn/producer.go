@@ -22,12 +22,17 @@ type ProducerConfig struct {
 	Version2 bool
 }
 
-// producer holds a transactional id across transactions.
+// producer is a transactional producer. This file manages its producer id and epoch (prepare), and sends
+// its requests (send). transaction.go runs a transaction with them.
+//
+// Unless it is well behaved, the producer also sends late requests: copies that travel on other connections
+// after a delay. They imitate a request that the network has held back, which may reach the broker during a
+// later transaction.
 type producer struct {
 	*Client
 	ProducerConfig
-	lateConns *kafka.Cluster // carries the delayed copies of requests
-	timeout   time.Duration
+	lateConns *kafka.Cluster // carries the late requests
+	timeout   time.Duration  // transaction.timeout.ms
 	// wellBehaved turns off stalls, crashes, voluntary aborts and late requests.
 	wellBehaved bool
 
@@ -75,7 +80,7 @@ var finalErrors = []*kerr.Error{
 }
 
 // send sends a request with retries, and reports an error code that a correct producer must never get.
-// Sometimes it also sends a delayed copy, or only that copy, in which case done sees no response.
+// Sometimes it also sends the request late, or only late, in which case done gets noResponse.
 func (p *producer) send(r request, done func(resp kmsg.Response, code int16)) {
 	if p.misbehaves(p.LatePercent) {
 		if p.sendLate(r); p.rng.IntN(6) == 0 {
@@ -100,13 +105,15 @@ func (p *producer) sendLate(r request) {
 	}), 0, 0)
 }
 
-// prepare calls next once the producer has a usable epoch, sending InitProducerId if necessary. Under
-// the classic protocol an unanswered request could land in the next transaction, so the producer must
-// bump its epoch first. With careless it skips that, and the ledger stops requiring atomicity for the
-// epoch.
+// prepare calls next once the producer has a usable epoch, and sends InitProducerId first if necessary. If
+// that fails, next is not called.
+//
+// A new epoch is needed in a new process and after an error (mustBump). The classic protocol also needs one
+// after a request without a response (inDoubt), because that request could still arrive and become part of
+// the next transaction. With careless the producer keeps its epoch in this last case. It then marks the
+// grant, the ledger's record of the epoch, as Ambiguous, so that atomicity is not checked for it.
 func (p *producer) prepare(careless bool, next func()) {
 	ambiguous := p.inDoubt && !p.Version2
-	// The current epoch is usable if no error has invalidated it, and any unanswered request is ignored.
 	if p.grant != nil && !p.mustBump && (careless || !ambiguous) {
 		p.grant.Ambiguous = p.grant.Ambiguous || ambiguous
 		next()
@@ -114,7 +121,8 @@ func (p *producer) prepare(careless bool, next func()) {
 	}
 	req, known := kmsg.NewInitProducerIDRequest(), p.Ledger.Grants()
 	req.TransactionalID, req.TransactionTimeoutMillis = new(p.TransactionalID), int32(p.timeout.Milliseconds())
-	// mustBump stays set until the request succeeds. With the current id and epoch it asks for a bump.
+	// mustBump stays set until the request succeeds. A request with the current id and epoch asks for a
+	// bump of that epoch (KIP-360).
 	if p.mustBump = true; p.grant != nil {
 		req.ProducerID, req.ProducerEpoch = int64(p.grant.ID), int16(p.grant.Epoch)
 	}
