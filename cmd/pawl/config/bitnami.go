@@ -12,8 +12,15 @@ import (
 	"strings"
 )
 
-// This file lets pawl run with an environment written for Bitnami's Kafka container image, by translating
-// that image's variables to configuration keys.
+// This file lets pawl run with an environment that was written for Bitnami's Kafka container image. That
+// image has three kinds of variables:
+//
+//   - Generic variables: KAFKA_CFG_FOO_BAR sets the key foo.bar.
+//   - Dedicated variables, such as KAFKA_TLS_TYPE, set particular keys and override the generic ones.
+//   - Credential variables hold SASL users and passwords.
+//
+// takeBitnami translates the first two kinds to configuration keys. The keys for credentials and certificates
+// depend on the listeners, so secureBitnami derives them later, when all sources have been read.
 
 // bitnamiPrefix begins the variables that Bitnami's image turns into keys.
 const bitnamiPrefix = "KAFKA_CFG_"
@@ -21,10 +28,9 @@ const bitnamiPrefix = "KAFKA_CFG_"
 // imageDataDir is the default of pawl's container image.
 const imageDataDir = "/var/lib/pawl/data"
 
-// bitnami is the part of an environment for Bitnami's image that applies only once the listeners are known.
-// secureBitnami turns it into keys after all other sources have been read.
+// bitnami holds what takeBitnami has read and secureBitnami needs later.
 type bitnami struct {
-	// credentials has those of credentialVariables that are set.
+	// credentials holds the values of the credential variables that are set, by name.
 	credentials map[string]string
 	// certDirs are searched, in order, for the TLS key store and trust store.
 	certDirs []string
@@ -51,9 +57,9 @@ var (
 	protocolInKey = strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.")
 )
 
-// takeBitnami applies the variables of Bitnami's image, and removes them from variables. In a Bitnami setup
-// it also sets l.bitnami, reads the server.properties that is mounted at Bitnami's path, and makes Bitnami's
-// volume the default data directory.
+// takeBitnami applies the variables of Bitnami's image, and removes them from variables. If the environment
+// turns out to be for that image, it also sets l.bitnami, reads the server.properties that is mounted at
+// Bitnami's path, and makes Bitnami's volume the default data directory.
 func (l *loader) takeBitnami(variables map[string]string) error {
 	if err := readVariableFiles(variables); err != nil {
 		return err
@@ -72,14 +78,14 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 
 	settings := b.extract(variables)
 	inImage := variables[configDirVariable] != "" // pawl's container image sets this variable
-	// This is not a Bitnami setup if no variable was consumed above, unless pawl's own image finds a
-	// server.properties mounted at Bitnami's path.
+	// The environment is for Bitnami's image if one of its variables was removed above, or if pawl runs in
+	// its own image and finds a server.properties at Bitnami's path. Otherwise there is nothing to do.
 	if len(variables) == count && (!inImage || !exists(filepath.Join(mounted, "server.properties"))) {
 		return nil
 	}
 	l.bitnami = b
-	// Keep the data in Bitnami's volume if that exists and the operator has not chosen a directory. before
-	// is the earlier choice, which keepUsedDataDir may restore.
+	// Put the data in Bitnami's volume if that exists and the operator has not chosen a directory. before
+	// remembers the value of log.dirs up to here, because the node may already have data there.
 	_, given := l.values["log.dirs"]
 	before := setting{"log.dirs", l.text("log.dirs"), cmp.Or(l.values["log.dirs"].from, "default")}
 	if exists(volume) && (!given || before.value == imageDataDir) {
@@ -97,10 +103,9 @@ func (l *loader) takeBitnami(variables map[string]string) error {
 	return nil
 }
 
-// extract removes from variables those of Bitnami's image that set keys or credentials. It stores the
-// credentials in b, and returns the settings in ascending precedence: first the generic KAFKA_CFG_
-// variables, then the dedicated ones such as KAFKA_TLS_TYPE. A dedicated variable that is empty sets
-// nothing.
+// extract removes the generic, dedicated and credential variables from variables. It stores the credentials
+// in b, and returns the other settings in ascending precedence: generic ones first, then dedicated ones. A
+// dedicated variable that is empty sets nothing.
 func (b *bitnami) extract(variables map[string]string) []setting {
 	var keys, overrides []setting
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
@@ -129,8 +134,9 @@ func (b *bitnami) extract(variables map[string]string) []setting {
 	return slices.Concat(keys, overrides)
 }
 
-// keepUsedDataDir restores before, the log.dirs that applies without Bitnami's variables, if the node's
-// data is there and not in the new directory. Releases that ignored those variables wrote it there.
+// keepUsedDataDir keeps a node from starting with an empty directory after an upgrade. Releases that ignored
+// Bitnami's variables wrote the node's data to before, the log.dirs that applies without them. If the data is
+// there and not in the new directory, keepUsedDataDir sets log.dirs back to before.
 func (l *loader) keepUsedDataDir(before setting) {
 	dir := l.text("log.dirs")
 	// Keep the new value if the earlier directory has no data, or if a different new one has data too.

@@ -11,6 +11,14 @@ import (
 	"unicode"
 )
 
+// This file does for pawl what the startup scripts of Bitnami's Kafka image do for Kafka: it derives TLS and
+// SASL keys from mounted certificates and from variables with users and passwords. bitnami.go has collected
+// those in l.bitnami. A derived key never replaces one that the operator has set.
+//
+// The image has separate credentials for three kinds of listener: the client listeners, the inter-broker
+// listener and the controller listener. Each password becomes part of a JAAS entry for the PLAIN mechanism,
+// and a user that a new cluster creates for the SCRAM mechanisms.
+
 const (
 	clientUsers, clientPasswords         = "KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS"
 	interBrokerUser, interBrokerPassword = "KAFKA_INTER_BROKER_USER", "KAFKA_INTER_BROKER_PASSWORD"
@@ -24,12 +32,12 @@ const (
 // listener and for the controller listener. checkCredentialsAreUsed relies on this order.
 var credentialVariables = []string{clientUsers, clientPasswords, interBrokerUser, interBrokerPassword, controllerUser, controllerPassword}
 
-// account is a SASL user. from is the variable that has its password.
+// account is a SASL user. from names the variable that holds the password, for use in messages.
 type account struct{ user, password, from string }
 
-// secureBitnami derives the TLS and SASL keys that the scripts of Bitnami's Kafka image would write from
-// its variables. It does not override keys that are set. The image's default passwords are public, so they
-// do not apply.
+// secureBitnami derives the TLS and SASL keys. It does nothing unless the environment configures TLS, SASL or
+// listeners through the image's variables. The image's default passwords are public, so pawl does not use
+// them.
 func (l *loader) secureBitnami() error {
 	b := l.bitnami
 	if b == nil {
@@ -63,7 +71,8 @@ func (l *loader) secureBitnami() error {
 	return l.fillUsers(slices.DeleteFunc(listeners, func(name string) bool { return !l.protocol(name).SASL() }), interBroker, controller)
 }
 
-// fill applies s unless its key is already set. It warns if a variable of the user is ignored as a result.
+// fill applies s unless its key is already set. In that case it warns that the operator's variable has no
+// effect, unless s is only a default of the image.
 func (l *loader) fill(s setting) {
 	if old, set := l.values[s.key]; !set {
 		l.values[s.key] = s
@@ -87,9 +96,9 @@ func (l *loader) fillStores(listeners []string) error {
 	if strings.EqualFold(l.text("ssl.keystore.type"), "PEM") {
 		files = [][2]string{{"ssl.keystore.key", "kafka.keystore.key"}, {"ssl.keystore.certificate.chain", "kafka.keystore.pem"}, {"ssl.truststore.location", "kafka.truststore.pem"}}
 	}
-	// given[true] says that the operator has already configured the key store, and given[false] the trust
-	// store. A trust store given as ssl.truststore.location needs no test here, since fill does not replace
-	// it.
+	// Leave a store alone if the operator has configured it: given[true] says so for the key store, and
+	// given[false] for the trust store. ssl.truststore.location needs no test here, because fill does not
+	// replace a key that is set.
 	given := map[bool]bool{
 		true:  l.values["ssl.keystore.location"].value+l.values["ssl.keystore.key"].value != "",
 		false: l.values["ssl.truststore.certificates"].value != "",
@@ -135,8 +144,8 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 		l.fill(setting{mechanismsKey, mechanisms, bitnamiDefault})
 	}
 	interBrokerMechanism, controllerMechanism := l.text("sasl.mechanism.inter.broker.protocol"), l.text("sasl.mechanism.controller.protocol")
-	// broker and voter are the accounts with which nodes log in on the inter-broker and controller
-	// listeners. Each is a list of at most one.
+	// broker is the account with which nodes log in on the inter-broker listener, and voter the one for the
+	// controller listener. Each is a list, which is empty if the password is not set.
 	broker, voter := b.node(interBrokerUser, interBrokerPassword, "user"), b.node(controllerUser, controllerPassword, "controller_user")
 	for _, name := range listeners {
 		prefix := "listener.name." + strings.ToLower(name) + "."
@@ -166,8 +175,10 @@ func (l *loader) fillUsers(listeners []string, interBroker, controller string) e
 	return nil
 }
 
-// checkCredentialsAreUsed rejects credentials for a listener that does not use SASL. listeners are those
-// that do. Unused inter-broker or controller credentials are only a warning if another listener uses SASL.
+// checkCredentialsAreUsed looks for credentials whose listener does not use SASL, since the operator would
+// wrongly believe that listener to be protected. listeners names the listeners that use SASL. Unused client
+// credentials are an error. Unused inter-broker or controller credentials are an error if no listener uses
+// SASL, and otherwise a warning.
 func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, controller string) error {
 	used := []bool{ // client, inter-broker and controller: one for each pair of credentialVariables
 		slices.ContainsFunc(listeners, func(name string) bool { return name != controller }),
@@ -178,8 +189,7 @@ func (l *loader) checkCredentialsAreUsed(listeners []string, interBroker, contro
 			continue
 		}
 		problem := fmt.Sprintf("%s%s has no effect, because its listener does not use SASL in listener.security.protocol.map", fromEnvironment, name)
-		// i/2 is the variable's pair. It is an error if the credentials are the clients' (pair 0), or if no
-		// listener at all uses SASL.
+		// i/2 is the index of the variable's pair, and pair 0 is the clients'.
 		if !used[0] && (i/2 == 0 || len(listeners) == 0) {
 			return fmt.Errorf("%w: %s; remove the variable to accept that", ErrUnsupported, problem)
 		}

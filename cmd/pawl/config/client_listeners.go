@@ -14,11 +14,12 @@ type Listener struct {
 	Listen, Advertise string // host:port to bind, and to publish to clients
 }
 
-// imageListeners is the default of pawl's container image.
+// imageListeners is the value of listeners that pawl's container image sets by default.
 const imageListeners = "PLAINTEXT://0.0.0.0:9092"
 
-// readListeners pairs the client listeners in listeners with those in advertised.listeners, by name, and
-// stores them in s. Errors name the source (file, flag or variable) of the setting.
+// readListeners stores the client listeners in s. It takes the addresses to bind from the key listeners and
+// those to publish from advertised.listeners, and pairs them by listener name. Errors name the file, flag or
+// variable that the faulty setting came from.
 func (l *loader) readListeners(s *Serve) error {
 	bound, err := l.clientEndpoints("listeners")
 	advertised, advertisedErr := l.clientEndpoints("advertised.listeners")
@@ -27,17 +28,20 @@ func (l *loader) readListeners(s *Serve) error {
 	}
 	from := l.values["advertised.listeners"].from
 	_, given := l.values["listeners"]
-	// fromImage means that the advertised addresses come from a variable of Kafka's or Bitnami's image.
+	// given means that the key listeners is set. fromImage means that advertised.listeners comes from a
+	// variable of Kafka's or Bitnami's container image.
+	//
+	// Two common configurations have names that do not pair up, and the switch repairs them.
 	fromImage := from == fromEnvironment+"KAFKA_ADVERTISED_LISTENERS" || from == fromEnvironment+bitnamiPrefix+"ADVERTISED_LISTENERS"
 	switch {
-	// A single listener and a single advertised address belong together even if their names differ, because
-	// --listen and --advertise take no name. Their protocols must match, unless the name is only the
-	// PLAINTEXT that --advertise implies. An image's variable without listeners is left to the next case.
+	// There is one listener and one advertised address. They belong together even if their names differ,
+	// because --listen and --advertise name every address PLAINTEXT. Their protocols must match, unless that
+	// name came from --advertise. If only an image's variable was set, the next case applies instead.
 	case len(bound) == 1 && len(advertised) == 1 && (given || !fromImage) &&
 		(l.protocol(bound[0].name) == l.protocol(advertised[0].name) || from == "--advertise" && advertised[0].name == "PLAINTEXT"):
 		advertised[0].name = bound[0].name
-	// If listeners is unset or the image's default, bind each advertised port on all interfaces, as
-	// Kafka's image does.
+	// Addresses are advertised, but the operator has not chosen any to bind. Bind each advertised port on all
+	// interfaces, as Kafka's image does.
 	case len(advertised) > 0 && (!given || fromImage && l.text("listeners") == imageListeners):
 		bound = nil
 		for _, e := range advertised {
@@ -58,8 +62,9 @@ func (l *loader) readListeners(s *Serve) error {
 		if strings.HasPrefix(e.addr, ":") {
 			e.addr = hostname() + e.addr
 		}
-		// Only a sole plaintext listener may advertise an address that cannot be dialed, such as 0.0.0.0.
-		// checkAdvertised decides later whether a wildcard is acceptable.
+		// An address that cannot be dialed, such as 0.0.0.0, is an error unless the node has just one
+		// listener, without TLS or SASL. In that case checkAdvertised decides, once the node's peers are
+		// known.
 		if err := checkDialable(e.addr); err != nil && (len(all) > 1 || isSecure(l.protocol(e.name))) {
 			return fmt.Errorf("%s: %w: advertised.listeners: %w", from, ErrValue, err)
 		}

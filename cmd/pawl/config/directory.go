@@ -10,9 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/host"
 )
 
-// readDataDirs sets the data directories of s from log.dirs, log.dir and metadata.log.dir. s.DataDir is the
-// one that holds the metadata log. It never abandons a directory with data for an empty one. A directory is
-// called formatted once a node has used it.
+// This file chooses the node's data directories. Kafka has three keys for them: log.dirs lists the
+// directories for partitions, log.dir is its fallback, and metadata.log.dir can put the metadata log
+// elsewhere. pawl follows Kafka, except where that would make a node leave its data behind and start with an
+// empty directory. A directory is called formatted once a node has used it.
+
+// readDataDirs sets s.DataDir to the directory for the metadata log, and s.MoreDirs to the others.
 func (l *loader) readDataDirs(s *Serve) error {
 	dirs, hasDirs := l.values["log.dirs"]
 	// As in Kafka, log.dirs takes precedence over log.dir. The exception is a node whose data is only in
@@ -39,7 +42,8 @@ func (l *loader) readDataDirs(s *Serve) error {
 	case l.text("process.roles") == "controller" && !slices.ContainsFunc(paths, host.Formatted):
 		paths, l.values["log.dirs"] = []string{first}, l.values[key]
 	case len(paths) == 1 && host.HoldsMetadataLog(paths[0]) && !host.HoldsMetadataLog(first):
-		// Releases with one data directory have ignored the key, so such a node must still start.
+		// The metadata log is in the only entry of log.dirs, where it was put by a release that ignored
+		// metadata.log.dir. Go on ignoring the key, or the node would lose that log.
 		l.warnings = append(l.warnings, fmt.Sprintf("%s: %s is not used, because the metadata log is already in %s; remove it; "+
 			"to put the metadata log on another disk, move that whole directory there while the node is stopped, and change its path in log.dirs", l.values[key].from, key, paths[0]))
 	default: // a separate directory, which gets no partitions
@@ -82,9 +86,9 @@ func (s *Serve) formatted() bool {
 	return host.Formatted(s.DataDir) || slices.ContainsFunc(s.MoreDirs, host.Formatted)
 }
 
-// rejectMisleading returns an error if a new node has a setting that pawl cannot honor
-// (loader.misleading). A node that has data starts with a warning, since it has run with that setting
-// before.
+// rejectMisleading handles l.misleading, the settings that pawl cannot honor although the operator probably
+// relies on them. For a new node, the first is an error. A node with a formatted directory has already run
+// with them, so it gets only warnings and still starts after an upgrade.
 func (l *loader) rejectMisleading(s *Serve) error {
 	if len(l.misleading) > 0 && !s.formatted() {
 		return fmt.Errorf("%w: %s", ErrUnsupported, l.misleading[0])

@@ -9,8 +9,16 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-// This file decides what to do about KAFKA_ variables that are not configuration keys. Most get a warning,
-// but ignoring one must not silently leave a node unsecured or outside its cluster.
+// This file decides what to do about a KAFKA_ variable that is not a configuration key. Container images use
+// such variables for their scripts, so most are harmless. But ignoring one must not silently leave a node
+// unsecured or outside its cluster. The outcome depends on what the variable seems to mean:
+//
+//   - A misspelled security key is an error.
+//   - Any other request for TLS or SASL is kept in l.unprotected. checkIgnoredSecurity decides on it later,
+//     when the listeners are known.
+//   - A misspelled quorum key, or a shell command that computes the node's id or voters, is kept in
+//     l.misleading. Entries there stop a new node, and are warnings on a node that has data.
+//   - Anything else is a warning.
 
 // criticalKeys are the keys without which a node would form a separate cluster, so a misspelling is
 // serious.
@@ -28,12 +36,12 @@ var (
 	commandVariable = regexp.MustCompile(`^KAFKA_(NODE_ID|BROKER_ID|CONTROLLER_QUORUM_VOTERS)_COMMAND$`)
 )
 
-// securityRequest is an ignored variable that asks for TLS or SASL.
+// securityRequest is an ignored variable that asks for TLS or SASL. problem is the message for the operator,
+// and value is the variable's value.
 type securityRequest struct{ problem, value string }
 
-// ignoreVariable handles a KAFKA_ variable that is not a key. Depending on what it appears to ask for, it is
-// an error at once (a misspelled security key), is left to checkIgnoredSecurity (l.unprotected), stops only
-// a new node (l.misleading), or is a warning. Messages omit the value, which may be a password.
+// ignoreVariable sorts a variable into one of the outcomes above. Its messages omit the value, which may be a
+// password.
 func (l *loader) ignoreVariable(s setting) error {
 	// near is the key that the variable probably misspells, or "".
 	name, near := strings.TrimPrefix(s.from, fromEnvironment), suggest(s.key)
@@ -63,8 +71,9 @@ func (l *loader) ignoreVariable(s setting) error {
 	return nil
 }
 
-// checkIgnoredSecurity rejects ignored variables that ask for TLS or SASL. If other settings secure a
-// client listener, the variable stops only a new node. It also enforces ALLOW_PLAINTEXT_LISTENER=no.
+// checkIgnoredSecurity decides on the requests in l.unprotected. A request is satisfied if its value is the
+// protocol of a client listener. Otherwise it goes to l.misleading if other settings secure some client
+// listener, and is an error if none is secured. The function also enforces ALLOW_PLAINTEXT_LISTENER=no.
 func (l *loader) checkIgnoredSecurity(s *Serve) error {
 	secure := func(c Listener) bool { return isSecure(l.protocol(c.Name)) }
 	listeners := s.clientListeners()

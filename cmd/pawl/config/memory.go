@@ -6,21 +6,26 @@ import (
 	"strconv"
 )
 
+// This file derives the defaults of the memory settings. Two keys depend on each other: the budget
+// (pawl.memory.max) is the memory for all in-flight requests, and must be at least twice the size limit of
+// one request (socket.request.max.bytes). Both should also fit in the memory that the process may use, such
+// as a container's limit, which the functions here receive as limitBytes. A value that the operator has set
+// explicitly is never changed.
+
 const (
-	// The budget is the memory for all in-flight requests. It must be at least twice the size limit of a
-	// single request.
+	// budgetKey and requestKey are the keys of the budget and of the request size limit.
 	budgetKey, requestKey = "pawl.memory.max", "socket.request.max.bytes"
 
 	// minRequestMemoryBytes is the lowest default of pawl.memory.max. It leaves room
 	// for the largest requests that nodes send each other.
 	minRequestMemoryBytes = 32 << 20
-	// minDecompressedBytes is what a batch may decompress to under any settings.
+	// minDecompressedBytes is the lowest limit on the decompressed size of a batch, whatever the settings.
 	minDecompressedBytes = 64 << 20
 	// envelopeBytes is room for the headers around the largest batch or record.
 	envelopeBytes = 1 << 20
 )
 
-// explicitInt returns 0 for a key that is not set.
+// explicitInt returns the value of a key that is set, and 0 instead of the default of one that is not.
 func (l *loader) explicitInt(key string) int64 {
 	if _, explicit := l.values[key]; !explicit {
 		return 0
@@ -63,8 +68,9 @@ func (l *loader) fitMemoryDefaults(limitBytes int64) {
 	}
 }
 
-// maxDecompressedBytes returns the size to which a produced batch may decompress. It admits
-// whatever could be sent uncompressed, and the sizes that the operator has set.
+// maxDecompressedBytes returns the limit on the decompressed size of a produced batch. The limit is high
+// enough for any batch that could be sent uncompressed. If memory permits, it is also high enough for the
+// batch and record sizes that the operator has configured.
 func (l *loader) maxDecompressedBytes(limitBytes int64) int {
 	// allowed applies regardless of the memory limit. wanted is what the batch and record size settings ask
 	// for; beyond allowed, it is granted only up to a quarter of the memory limit.

@@ -12,15 +12,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// pawl's nodes exchange both quorum and replication traffic on one peer listener. This file derives it
-// from a configuration written for Kafka, usually from the controller listener.
+// pawl's nodes exchange both quorum and replication traffic on one listener, the peer listener. Kafka's
+// configurations have no key for it, so this file derives it, usually from Kafka's controller listener.
+//
+// s.PeerListen is the address to bind, and s.PeerAdvertise the one that other nodes dial. A voter may leave
+// both empty: it then uses its own entry in the voter list, s.Controllers. A single node needs no peer
+// listener at all.
 
 // readPeerListener derives s.PeerListen and s.PeerAdvertise from Kafka's listeners, unless they are set. It
 // also supplies defaults for the client listener that depend on the node's place in the cluster. The role,
 // voters and client listeners in s must have been read.
 func (l *loader) readPeerListener(s *Serve) {
-	// These are the addresses of the controller listener. dedicated means a controller that has no other
-	// listener.
+	// bound and advertised are the addresses of the controller listener, or empty if there is none. dedicated
+	// means that the node is only a controller, and has no other listener.
 	bound, advertised := l.controllerAddress("listeners"), l.controllerAddress("advertised.listeners")
 	dedicated := s.Role == metadata.ControllerRole && s.Listen == "" && bound != ""
 	if dedicated {
@@ -38,7 +42,8 @@ func (l *loader) readPeerListener(s *Serve) {
 		}
 	case dedicated:
 		s.PeerListen = bound
-	// The ports differ: leave PeerListen empty, so that the node listens at its address in the voter list.
+	// The node is a voter, and its entry in the voter list has another port than its controller listener. The
+	// other nodes dial that entry, so PeerListen stays empty and the node listens there.
 	case own >= 0 && portOf(bound) != strconv.Itoa(int(s.Controllers[own].Port)):
 	// Otherwise a node with peers opens its controller listener; a sole voter does only if that is safe.
 	case !alone || l.soleVoterListens(s):
@@ -86,9 +91,12 @@ func (l *loader) checkControllerListeners() error {
 	return nil
 }
 
-// soleVoterListens reports whether the only voter opens its controller listener, so that brokers can join.
-// A secured node does not, because the peer listener would bypass its security. Nor does a node without a
-// fixed advertised address.
+// soleVoterListens reports whether the only voter of a cluster should open its controller listener, so that
+// brokers can join. It does so if all of these hold:
+//
+//   - The configuration names voters or bootstrap servers.
+//   - The node has no authorizer and no listener with TLS or SASL, which the peer listener would bypass.
+//   - Each client listener has a specific address to advertise, and not a wildcard.
 func (l *loader) soleVoterListens(s *Serve) bool {
 	return l.text(votersKey)+l.text(bootstrapKey) != "" && l.text("authorizer.class.name") == "" &&
 		!slices.ContainsFunc(endpoints(l.text("listeners")), func(e endpoint) bool { return isSecure(l.protocol(e.name)) }) &&
@@ -109,8 +117,9 @@ func (l *loader) useFreePeerPort(s *Serve) {
 	s.PeerListen, s.PeerAdvertise = net.JoinHostPort(hostOf(inter.Listen), "0"), cmp.Or(s.PeerAdvertise, net.JoinHostPort(host, "0"))
 }
 
-// routable replaces a wildcard by this node's entry among the bootstrap servers, or else by
-// the machine's name.
+// routable returns an address at which other nodes can reach a listener on addr. That is addr itself unless
+// its host is a wildcard. For a wildcard it is this node's entry among the bootstrap servers, or else the
+// machine's name with the port of addr.
 func (l *loader) routable(s *Serve, addr string) string {
 	if !isWildcard(addr) {
 		return addr
@@ -123,6 +132,7 @@ func (l *loader) routable(s *Serve, addr string) string {
 	return net.JoinHostPort(hostname(), portOf(addr))
 }
 
+// clientListeners returns the client listeners, including a sole PLAINTEXT one, which s.Listeners omits.
 func (s *Serve) clientListeners() []Listener {
 	if len(s.Listeners) > 0 {
 		return s.Listeners
@@ -145,7 +155,8 @@ func isWildcard(addr string) bool {
 	return host == "" || net.ParseIP(host).IsUnspecified()
 }
 
-// hostname is empty if it is unknown, which is rejected as an address.
+// hostname returns the machine's name. If that is unknown it returns "", and an address built from it fails
+// validation.
 func hostname() string {
 	name, _ := os.Hostname()
 	return name

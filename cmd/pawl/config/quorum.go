@@ -11,6 +11,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// This file decides which cluster a node belongs to. A node finds the metadata quorum through a list of
+// voters (s.Controllers) or through bootstrap servers (s.BootstrapServers). With neither, it is a single-node
+// cluster.
+//
+// The danger is a node that was meant to join others but silently forms a cluster of its own. Settings that
+// suggest this are described in l.misleading. An entry there stops a new node, and is only a warning on a
+// node that already has data.
+
 const (
 	votersKey    = "controller.quorum.voters"
 	bootstrapKey = "controller.quorum.bootstrap.servers"
@@ -44,8 +52,9 @@ func (l *loader) readRole(s *Serve) error {
 	return nil
 }
 
-// dropUnusableRole lets a node whose role contradicts its quorum settings run with both
-// roles, as it does in releases that ignore process.roles.
+// dropUnusableRole clears s.Role, with a warning, if the role cannot work with the quorum settings. The node
+// then has both roles. This is not an error, because such a node ran under releases that ignored
+// process.roles and must still start.
 func (l *loader) dropUnusableRole(s *Serve) {
 	// A node votes if it is in the voter list, or if it has no quorum settings and so is a single-node
 	// cluster.
@@ -65,14 +74,15 @@ func (s *Serve) hasOtherVoters() bool {
 	return slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID != s.NodeID })
 }
 
+// otherBootstrapServers returns the bootstrap servers without this node's own address.
 func (l *loader) otherBootstrapServers(s *Serve) []string {
 	return slices.DeleteFunc(splitList(l.text(bootstrapKey)), func(server string) bool { return l.isOwnAddress(s, server) })
 }
 
-// readBootstrapServers reads Kafka's quorum discovery setting (KIP-853). It does nothing if
-// controller.quorum.voters names other nodes, which takes precedence, or if the list has only this node,
-// which describes a single voter. If the node cannot join through the list, that is recorded in
-// l.misleading, which stops a new node from forming a cluster of its own.
+// readBootstrapServers sets s.BootstrapServers from Kafka's quorum discovery setting (KIP-853). It does
+// nothing if the voter list names other nodes, because that list takes precedence, or if this node is the
+// only bootstrap server and so the only voter. If another setting keeps the node from joining through the
+// servers, it adds the remedy to l.misleading.
 func (l *loader) readBootstrapServers(s *Serve) {
 	others := l.otherBootstrapServers(s)
 	if len(others) == 0 || s.hasOtherVoters() {
@@ -94,8 +104,9 @@ func (l *loader) readBootstrapServers(s *Serve) {
 		l.values[bootstrapKey].from, bootstrapKey, strings.Join(others, ","), remedy))
 }
 
-// checkZooKeeper keeps the brokers of a ZooKeeper cluster from forming one cluster each.
-// Only what looks like Kafka's configuration for a single broker may run alone.
+// checkZooKeeper handles a configuration that has zookeeper.connect and no quorum settings. pawl ignores
+// ZooKeeper, so each broker of such a cluster would become a cluster of its own. That is acceptable only if
+// the configuration seems to be for a single broker.
 func (l *loader) checkZooKeeper(s *Serve) {
 	connect := l.values["zookeeper.connect"]
 	if connect.value == "" || l.text(votersKey)+l.text(bootstrapKey) != "" {

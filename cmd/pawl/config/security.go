@@ -16,8 +16,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 )
 
-// missingProtection says what an operator who sets key would not get. It returns
-// "" for any other key.
+// This file checks the security settings in two steps. checkSecurity rejects a configuration that would give
+// less protection than the operator has asked for. readSecurity then has package security validate the TLS
+// and SASL settings themselves.
+
+// missingProtection recognizes Kafka's keys for protections that pawl lacks, and returns the explanation for
+// the operator. It returns "" for any other key.
 func missingProtection(key string) string {
 	switch {
 	case key == "delegation.token.secret.key", key == "delegation.token.master.key":
@@ -44,8 +48,8 @@ func (l *loader) checkSecurity() error {
 		}
 	}
 	// An override such as --listen host:port must not silently turn a secure listener into a plaintext one.
-	// So each listener list that has a secure listener and was overridden is compared with the effective
-	// list.
+	// l.listenerSettings has the listener lists of all sources, including those that a later source has
+	// overridden. Compare each overridden list that has a secure listener with the list that is in effect.
 	for _, s := range l.listenerSettings {
 		for _, e := range endpoints(s.value) {
 			if protocol, effective := l.protocol(e.name), l.values[s.key]; isSecure(protocol) && s != effective && l.downgrades(s, effective) {
@@ -69,7 +73,8 @@ func (l *loader) downgrades(overridden, effective setting) bool {
 
 func isSecure(p security.Protocol) bool { return p.TLS() || p.SASL() }
 
-// isSecret reports whether a key of package security is withheld from the broker core.
+// isSecret reports whether a key holds a password, a private key or a certificate. Such a key is not passed
+// to the broker core.
 func isSecret(def *metadata.ConfigDef) bool {
 	return security.Owns(def.Name) && (def.Sensitive || strings.Contains(def.Name, ".certificate"))
 }
@@ -98,7 +103,8 @@ func (l *loader) readSecurity(s *Serve) error {
 	if err := l.checkControllerListeners(); err != nil {
 		return err
 	}
-	// s.Security shares the map, and stays nil if no such key is set.
+	// Copy the keys that package security reads. s.Security becomes the same map as o.Properties, or stays
+	// nil if there is no such key.
 	for key := range l.values {
 		if security.Reads(key) {
 			o.Properties[key], s.Security = l.text(key), o.Properties
@@ -122,8 +128,9 @@ func (l *loader) readSecurity(s *Serve) error {
 	}
 	l.warnings = append(l.warnings, warnings...)
 	l.warnOfUnprefixedJAAS()
-	// The node has a secure peer listener and no configured client listener. It must not fall back to a
-	// plaintext one, so s.Listen is cleared, which only a dedicated controller can accept.
+	// If the peer listener is secure and no client listener is configured, a default plaintext client
+	// listener would bypass that security. So the node gets no client listener, which is an error unless it
+	// is only a controller.
 	if len(o.Listeners) == 0 && isSecure(node.Peer.Listener.Protocol) {
 		if s.Listen = ""; s.Role != metadata.ControllerRole {
 			return fmt.Errorf("%w: listeners has no client listener", ErrValue)
@@ -160,7 +167,8 @@ func (s *Serve) peerHost() string {
 
 var unprefixedJAAS = regexp.MustCompile(`^(listener\.name\.[^.]+\.)?sasl\.jaas\.config$`)
 
-// warnOfUnprefixedJAAS reports entries that the JAAS file overrides.
+// warnOfUnprefixedJAAS warns about each sasl.jaas.config key that has no mechanism in its name, if a JAAS
+// file is configured too. As in Kafka, the file takes precedence over such a key.
 func (l *loader) warnOfUnprefixedJAAS() {
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
 		if s := l.values[key]; s.value != "" && unprefixedJAAS.MatchString(key) && l.values[security.JAASFileKey].value != "" {

@@ -8,6 +8,13 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 )
 
+// This file implements `pawl dev --chaos`, which repeats a cycle: wait until all nodes are ready, wait for a
+// random delay, inject a fault into one node, wait for the fault's duration, and restore the node. A fault
+// kills, stops or pauses the node's process, or partitions it from the other nodes.
+//
+// There is no goroutine here. The event loop, cluster.run, waits on chaos.timer among its other events, and
+// calls advance after each event.
+
 // chaosPhase is the step of the fault cycle. The phases follow each other in this order, and then repeat.
 type chaosPhase int
 
@@ -17,7 +24,7 @@ const (
 	faultActive                     // until its duration has passed
 )
 
-// chaos injects one fault at a time, from the loop of cluster.run. The zero value injects none.
+// chaos is the state of the cycle. The zero value injects no faults.
 type chaos struct {
 	schedule *schedule
 	network  *peerproxy.Network
@@ -27,8 +34,7 @@ type chaos struct {
 	timer <-chan time.Time // ends the delay or the fault; cluster.run sets it to nil when it fires
 }
 
-// advance moves to the next phase if the current one is over. cluster.run calls it after every event. launch
-// starts the node with the given index.
+// advance moves to the next phase if the current one is over. launch starts the node with the given index.
 func (ch *chaos) advance(c *cluster, launch func(node int)) {
 	if ch.schedule == nil {
 		return
@@ -85,8 +91,9 @@ func (ch *chaos) release(target *process) {
 // willRestart reports whether a node is down, or going down, only for the current fault.
 func (ch *chaos) willRestart() bool { return ch.phase == faultActive && ch.fault.endsProcess() }
 
-// caused reports whether the injected fault explains a node's exit. During shutdown that includes the
-// fault's target dying of a signal: while it restarts or stops, it may have no signal handler.
+// caused reports whether the exit d is the result of a fault, and so is not an error. That is so if a fault
+// is killing or stopping that node. It is also so if the cluster is stopping and that node dies of a signal:
+// a process that is just restarting or exiting may have no handler for the request to stop.
 func (ch *chaos) caused(d processExit, stopping bool) bool {
 	var exit *exec.ExitError
 	signalled := errors.As(d.err, &exit) && !exit.Exited()

@@ -13,21 +13,28 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// A catalog is what a data directory's metadata log says about its partitions.
+// A catalog is the cluster metadata as a stopped node last knew it, read from its metadata log. Partition
+// logs are stored under topic ids, so the offline commands need it to name a topic, and to tell whether a log
+// belongs in the directory where it was found. They also work without it: if the metadata log is unreadable,
+// err is set and the image is empty.
 type catalog struct {
 	image metadata.Image
 	node  metadata.NodeID
-	err   error // why the metadata log is unreadable, which leaves the image empty
-	// inCluster says that the node has, or may have, been in a cluster with others.
+	err   error // why the metadata log is unreadable
+	// inCluster says that the node is or may be part of a cluster with other nodes, which may then have
+	// replicas of its partitions.
 	inCluster bool
 }
 
+// readCatalog reads the catalog from the data directory that holds the metadata log.
 func readCatalog(fsys vfs.FS) catalog {
-	// survivor.Read replays the metadata log of a stopped node. An unreadable identity is left empty.
+	// survivor.Read replays the metadata log. The identity is the content of meta.properties; if it is
+	// unreadable, the zero value is used.
 	d, err := survivor.Read(fsys)
 	identity, _, _ := host.CheckIdentity(fsys)
-	// Only the directory with the metadata log records a quorum id. Without that log, nothing shows that the
-	// node was alone, so it is assumed to be in a cluster.
+	// A quorum id in the identity shows that the node has been in a cluster. Only the directory with the
+	// metadata log records one. If this directory lacks that log, nothing proves that the node was alone, so
+	// assume that it was not.
 	inCluster := identity.QuorumID != "" || errors.Is(err, quorum.ErrNoLog)
 	if err != nil {
 		return catalog{err: err, inCluster: inCluster}
@@ -35,8 +42,9 @@ func readCatalog(fsys vfs.FS) catalog {
 	return catalog{image: d.Image, node: d.Node(), inCluster: inCluster}
 }
 
-// assigned reports whether the metadata assigns a log to the directory dir. first is true for the
-// directory with the metadata log, which also holds the logs that have no assignment.
+// assigned reports whether the metadata places the log id in the data directory with the identity dir. A log
+// for which the metadata names no directory belongs in the one that holds the metadata log; first says that
+// dir is that one.
 func (c catalog) assigned(id storage.LogID, dir host.Identity, first bool) bool {
 	assigned := c.image.AssignedDir(c.node, id.Topic, id.Partition)
 	return assigned == dir.Bytes() || first && assigned == metadata.DirID{}

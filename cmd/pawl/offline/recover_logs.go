@@ -19,6 +19,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
+// This file plans and applies `pawl recover logs` for one data directory.
+//
+// Package storage does the work through a salvage (storage.Salvage). Planning a salvage finds the intact
+// batches of every log, and the offsets that are lost, without changing anything. Applying it rewrites the
+// directory from those batches.
+//
+// This file checks that the directory's files belong together, describes the losses to the operator, and
+// makes one decision for each damaged log. Either the log is rebuilt: its lost offsets are given up, and the
+// node serves the rest. Or it is left to replication: it stays offline until it has been copied from the
+// partition's leader.
+
 var (
 	errLogsHealthy = errors.New("the logs are intact, so there is nothing to recover")
 	errReplicated  = errors.New("has other replicas")
@@ -43,9 +54,7 @@ ids, and every partition is assumed to have other replicas.`,
 	return recoveryCommand(a, cmd, func(dirs []directory) (recoveryPlan, error) { return planNodeLogs(dirs, lastCopy) })
 }
 
-// logsPlan is the plan of `pawl recover logs` for one directory. It describes a storage.Salvage, which
-// rebuilds the directory from its intact batches, and decides for each damaged log whether to accept its
-// loss of records or to leave it to replication.
+// logsPlan is the plan for one directory. Its exported fields are the output of --json.
 type logsPlan struct {
 	// Cause is the corruption of the checkpoint or journal, or empty.
 	Cause string `json:"cause,omitempty"`
@@ -85,9 +94,9 @@ type offsetRange struct {
 	Last  record.Offset `json:"last"`
 }
 
-// planLogs plans the recovery of one directory. c is the node's metadata, and first is true if it was read
-// from this directory. lastCopy is the flag --last-copy. If there is nothing to do, the error matches
-// errLogsHealthy, or errReplicated if all damage is left to replication.
+// planLogs plans the recovery of the directory d. c is the cluster metadata from the node's metadata log, and
+// first says that d is the directory with that log. lastCopy is the flag --last-copy. If there is nothing to
+// do, the error matches errLogsHealthy, or errReplicated if all damage is left to replication.
 func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 	dir, fsys := d.path, d.files
 	identity, err := host.ReadIdentity(fsys)
@@ -113,15 +122,16 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 			return nil, err
 		}
 	}
-	// If whole logs may have vanished, list the candidates. Otherwise, if nothing is damaged so far, only a
-	// full check can tell whether there is anything to recover.
+	// If whole logs may have vanished, list the partitions that could be affected. Otherwise, if the salvage
+	// has found no damage, there may still be corruption that cost no records, which takes a full check to
+	// find.
 	if salvage.LogsMayBeMissing {
 		p.listPartitionsWithoutFiles(c, identity, first)
 	} else if p.Cause == "" && len(p.Partitions) == 0 {
 		return p, p.findOtherDamage(fsys)
 	}
-	// The only damage is in partitions that will not be rebuilt, so there is no reason to apply the plan.
-	// p.Partitions is not empty here, because that case has returned above.
+	// If the only damage is in logs that are left to replication, applying the plan would achieve nothing.
+	// p.Partitions[0] exists, because a plan without any damage was returned above.
 	if p.Cause == "" && !salvage.LogsMayBeMissing && !slices.ContainsFunc(p.Partitions, func(l partitionLoss) bool { return l.Rebuilt }) {
 		if errors.Is(c.err, quorum.ErrNoLog) {
 			return nil, fmt.Errorf("only the metadata log tells whether a damaged partition such as %s %w: list all of the node's directories in --data-dir, "+
@@ -133,8 +143,9 @@ func planLogs(d directory, c catalog, first, lastCopy bool) (*logsPlan, error) {
 	return p, nil
 }
 
-// rejectForeignFiles returns an error if the logs, the metadata log and meta.properties are not one node's.
-// A log is foreign if the metadata knows its topic neither as existing nor as deleted.
+// rejectForeignFiles returns an error if the logs, the metadata log and meta.properties seem to come from
+// different nodes or clusters, as after files were copied to the wrong place. The sign of that is a foreign
+// log: one whose topic the metadata knows neither as existing nor as deleted.
 func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salvage) error {
 	const mixed = "the directory mixes files of different nodes or clusters"
 	unknownTopic := func(id storage.LogID) error {
@@ -143,14 +154,14 @@ func rejectForeignFiles(c catalog, identity host.Identity, salvage *storage.Salv
 	if c.err == nil && c.node != identity.Node {
 		return fmt.Errorf("%s: meta.properties belongs to node %d, and quorum to node %d", mixed, identity.Node, c.node)
 	}
-	// Unused logs have files, although storage records them as deleted or never created.
+	// UnusedLogs are those that have files, although storage records them as deleted or never created.
 	for _, id := range salvage.UnusedLogs {
 		if c.foreign(id) {
 			return unknownTopic(id)
 		}
 	}
-	// A checkpoint that is consistent with its journal and lists a log of this cluster is this node's,
-	// even if it also lists unknown logs.
+	// The checkpoint and the journal also list logs. They are taken to be this node's if they are intact and
+	// list at least one log that is not foreign. Foreign logs that appear only in them are then tolerated.
 	ownCheckpoint := salvage.Cause == nil && slices.ContainsFunc(salvage.Logs, func(l storage.SalvagedLog) bool { return !c.foreign(l.ID) })
 	for _, l := range salvage.Logs {
 		if c.foreign(l.ID) && l.HasFiles {
@@ -286,8 +297,8 @@ func (p *logsPlan) apply() (string, error) {
 	for _, l := range p.Partitions {
 		rebuilt[l.id] = l.Rebuilt
 	}
-	// Accept lets a log be served without its lost records. Only the logs that the plan lists as not rebuilt
-	// are denied that.
+	// The salvage calls Accept to ask whether a log may be served without its lost records. The answer is
+	// yes, except for the logs that the plan leaves to replication.
 	return stepsAfter(p.Partitions), p.salvage.Apply(storage.SalvageOptions{Report: report.String(), Accept: func(l *storage.SalvagedLog) bool {
 		accepted, listed := rebuilt[l.ID]
 		return accepted || !listed

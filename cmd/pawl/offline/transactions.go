@@ -10,7 +10,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// A transactionRange is the batches that one transaction has in the offsets [First, Last].
+// This file finds out how the transactions in a possibly damaged log ended, so that an export can leave out
+// aborted records and a recovery can warn about lost markers. It reads the log through a storage.Salvage,
+// which yields the intact batches in order and skips the offsets that are lost.
+//
+// A transaction is undecided if lost offsets or the log end come before its marker. It is also called
+// interrupted if the marker may have been in the lost part, as opposed to not having been written yet.
+
+// A transactionRange is the offsets from the first to the last record of one transaction, inclusive. Batches
+// of other producers may lie in between.
 type transactionRange struct {
 	Producer record.ProducerID `json:"producer_id"`
 	First    record.Offset     `json:"first"`
@@ -19,9 +27,9 @@ type transactionRange struct {
 
 // outcomes lists the transactions of a log that are not known to have committed.
 type outcomes struct {
-	aborted   map[record.ProducerID][]transactionRange // ascending
-	undecided map[record.ProducerID][]transactionRange // open at lost offsets or at the log end
-	// interrupted are the undecided ones whose markers may be lost.
+	aborted   map[record.ProducerID][]transactionRange // in offset order
+	undecided map[record.ProducerID][]transactionRange // in offset order
+	// interrupted is a subset of undecided.
 	interrupted []transactionRange
 }
 
@@ -31,8 +39,8 @@ func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, err
 	// open holds each producer's transaction that has no marker yet. next is the offset at which the next
 	// batch should start; a later start means that offsets are lost.
 	open, next := map[record.ProducerID]transactionRange{}, l.Start
-	// abandon marks all open transactions as undecided. lost means that offsets are missing here, which
-	// may have held their markers.
+	// abandon makes all open transactions undecided. If lost is set, offsets are missing at this point, so
+	// they are interrupted too.
 	abandon := func(lost bool) {
 		for _, t := range slices.SortedFunc(maps.Values(open), func(a, b transactionRange) int { return cmp.Compare(a.First, b.First) }) {
 			if o.undecided[t.Producer] = append(o.undecided[t.Producer], t); lost {
@@ -61,7 +69,7 @@ func readOutcomes(plan *storage.Salvage, l *storage.SalvagedLog) (*outcomes, err
 		}
 		return nil
 	})
-	// Transactions still open at the end are undecided. Their markers may be lost if the log's tail is.
+	// Transactions that are still open are undecided. They are interrupted if the end of the log may be lost.
 	abandon(next < l.End || l.EndUnknown)
 	return o, err
 }

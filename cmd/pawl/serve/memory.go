@@ -10,16 +10,21 @@ import (
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
-// This file tunes Go's garbage collector for a broker.
+// This file tunes Go's garbage collector for a broker. tuneMemory runs beside the broker and periodically
+// does four things:
+//
+//   - It sets the runtime's soft memory limit (softLimit).
+//   - It keeps a ballast, a large unused allocation, while the process allocates quickly. Go collects
+//     whenever the heap has doubled, which for a small heap is hundreds of times a second. The ballast adds a
+//     fixed amount of room, whereas a higher GOGC would multiply the memory of the requests in flight.
+//   - It lowers GOGC when requests in flight make the heap large (gcPercent).
+//   - It returns memory to the operating system when the broker has had no work for a while.
 
 const (
-	// ballastBytes is the size of an unused allocation that a busy broker keeps. Go collects
-	// whenever the heap has doubled, which for a small heap is hundreds of times a second.
-	// The ballast adds a fixed amount of room; a higher GOGC would multiply the memory of the
-	// requests in flight.
+	// ballastBytes is the size of the ballast.
 	ballastBytes = 32 << 20
 	minGCPercent = 25 // the lowest GOGC that gcPercent returns
-	// busyBytes is the allocation per tuneInterval at which a broker counts as busy.
+	// busyBytes is how much the process must allocate in one tuneInterval to count as busy and get a ballast.
 	busyBytes = 4 << 20
 	// headroomBytes is how far the soft memory limit lies above the request memory.
 	headroomBytes = 512 << 20
@@ -71,8 +76,10 @@ func (b *ballast) update(allocated uint64) {
 	}
 }
 
-// gcPercent returns the GOGC that lets the heap grow, between collections, by ballastBytes plus the size
-// of its part that has pointers. The rest is mostly request frames, which the collector does not scan.
+// gcPercent returns the GOGC, between minGCPercent and 100, at which the heap grows by scannableBytes plus
+// ballastBytes between collections. The cost of a collection depends on scannableBytes, the part of the heap
+// that has pointers. The rest of liveBytes is mostly request frames, which are not scanned and so need no
+// room to grow.
 func gcPercent(scannableBytes, liveBytes uint64) int {
 	return int(min(max(100*(scannableBytes+ballastBytes)/max(liveBytes, 1), minGCPercent), 100))
 }

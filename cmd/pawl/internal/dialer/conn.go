@@ -5,6 +5,10 @@ import (
 	"sync/atomic"
 )
 
+// This file has the connections that a Dialer returns. Each read or write runs under Dialer.watch, which
+// probes the broker if the call blocks, and aborts the connection if the broker is hung. The package comment
+// defines probe and hung.
+
 // ErrHung is the cause of the *net.OpError with which a connection to a hung broker fails.
 var ErrHung error = hungCause{}
 
@@ -14,12 +18,13 @@ func (hungCause) Error() string   { return "the broker does not respond" }
 func (hungCause) Timeout() bool   { return true }
 func (hungCause) Temporary() bool { return true }
 
-// hungError has the form of a dial timeout, after which franz-go looks up the controller or
-// coordinator again and retries.
+// hungError returns the error for a connection to a hung broker. It imitates a dial timeout, because franz-go
+// reacts to one by looking up the controller or coordinator again and retrying.
 func hungError(addr string) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Addr: address(addr), Err: ErrHung}
 }
 
+// address is a host:port as a net.Addr.
 type address string
 
 func (address) Network() string  { return "tcp" }
@@ -63,8 +68,9 @@ func (c *conn) watched(transfer func([]byte) (int, error), p []byte) (int, error
 	return n, err
 }
 
-// abort closes the connection to a hung broker. Unless AbortRequests is set, it spares an established
-// connection, whose request may have taken effect.
+// abort closes the connection to a hung broker, which makes the client retry elsewhere. On an established
+// connection, the pending request may already have taken effect. So abort leaves such a connection open,
+// unless Options.AbortRequests allows requests to be repeated.
 func (c *conn) abort() {
 	if c.opts.AbortRequests || !c.established.Load() {
 		c.aborted.Store(true)

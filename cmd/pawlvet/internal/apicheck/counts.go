@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// counts are the constants that count the values of an enumeration or name the
-// newest one. They are listed because nothing in the syntax tells a count from an
-// enumeration's last value, which must not change.
+// counts lists the exported constants whose value may grow between releases, because they give the number of
+// values in an enumeration or name its newest value. apidiff reports any changed constant as incompatible.
+// That is right for an ordinary value of an enumeration, and the syntax does not distinguish the two, so the
+// exceptions are listed by hand.
 var counts = []string{
 	"broker/health.Columns",
 	"broker/metadata.NewestLevel",

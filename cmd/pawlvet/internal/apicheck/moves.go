@@ -8,16 +8,21 @@ import (
 	"strings"
 )
 
-// move is a type that is now defined in another package than in the release, usually with an alias left
-// under the released name.
+// This file keeps apidiff from reporting a type as changed when it has only moved to another package and left
+// an alias behind.
 //
-// apidiff compares the fields and methods of two types only if both belong to the package that it is
-// comparing, and otherwise requires equal qualified names. So undo edits the type information of both trees,
-// to make a moved type belong where the release had it.
+// There are two source trees, the released one and the current one. apidiff compares them one package at a
+// time. It compares two types by their fields and methods only if both are defined in that package, and
+// otherwise requires equal qualified names, which a moved type fails. So findMoves lists the moved types, and
+// before each package is compared, move.undo edits the loaded type information to give such a type the same
+// package and name in both trees.
+
+// move is a type that the current tree defines in another package than the released tree did. Several
+// released names can denote it, so names and released are parallel lists.
 type move struct {
 	current  *types.TypeName   // the definition in the current tree
-	released []*types.TypeName // the released definition behind each of names; they differ if types were merged
-	names    []releasedName    // the released names, aliases included, that now denote the type
+	released []*types.TypeName // the definition that each of names had in the released tree
+	names    []releasedName    // the names in the released tree, aliases included, that now denote current
 }
 
 // releasedName is a type name that the release declares. before is its package in the released tree, and
@@ -62,9 +67,9 @@ func findMoves(released, current tree) (moves []*move) {
 	})
 }
 
-// successor returns the current path of a released package. An internal package may have moved, since
-// users cannot import it: its successor is the one new package, if exactly one exists, that has all its
-// exported types.
+// successor returns the path in the current tree t of the package that the released tree has at path. That is
+// the same path, unless the package is internal and no longer exists there. Such a package is taken to have
+// moved if exactly one new package has all of its exported types.
 func (t tree) successor(released tree, path string) string {
 	if t[path] != nil || !strings.Contains("/"+path+"/", "/internal/") {
 		return path
@@ -115,8 +120,9 @@ func definedType(obj types.Object) *types.Named {
 	return named.Origin()
 }
 
-// undo hides the move from apidiff, by rewriting the type information so that the type has the same
-// qualified name in both trees. before is the released package being compared; a name in it is preferred.
+// undo gives the type the same qualified name in both trees. before is the released package that apidiff is
+// about to compare. If the type has a name in that package, undo chooses it, so that apidiff compares the
+// type's fields and methods.
 func (m *move) undo(before *types.Package) {
 	if n := m.names[0]; n.before.Path() != n.after.Path() { // an internal package has moved
 		*m.released[0] = *types.NewTypeName(m.released[0].Pos(), n.after, n.name, m.released[0].Type())
