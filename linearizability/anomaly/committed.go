@@ -8,18 +8,21 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// The zone check.
+// This file checks a group's committed offset in one partition, as a register that commits write and fetches
+// read. Every commit carries a unique token, so each fetch shows which commit it read.
 //
-// A cluster is a write and the reads that returned its value. No other write can come
-// between them, so a register with unique values is linearizable if and only if its
-// clusters can be ordered. Let f be the first return in a cluster and s the last call.
-// Cluster A must precede B if f(A) < s(B), because an operation of A then ended before one
-// of B began. The interval between f and s is the cluster's zone.
+// A cluster is a commit together with the fetches that returned it. In a linearization, no other commit can
+// come between the operations of a cluster. So the history is linearizable if and only if the clusters can be
+// put in an order, and no fetch returned before its commit was called.
 //
-// Any cycle of this relation contains one of length two, so it is enough to look for two
-// clusters that must each precede the other: two forward zones (f < s) that overlap, or a
-// backward zone (s <= f) inside a forward one. Reads that ended before their write began
-// are checked separately.
+// Let f be the first return in a cluster, and s its last call. Cluster A must precede cluster B if f(A) <
+// s(B), because an operation of A then ended before one of B began. The interval between f and s is the
+// cluster's zone. The zone is forward if f < s: the commit must then be the current one throughout the zone.
+// Otherwise it is backward, and the commit must be current at some instant of it.
+//
+// If the relation "must precede" has a cycle, it has one of length two. So it is enough to look for two
+// clusters that must each precede the other. There are two such cases: forward zones that overlap, and a
+// backward zone inside a forward one.
 
 // Committed checks one group's offset in one partition. ops must be the operations of that
 // group and partition, and every commit must have a unique, nonzero token. A commit of
@@ -33,6 +36,7 @@ func Committed(group string, p history.Partition, ops []*history.Operation) []Fi
 	return c.report.sorted()
 }
 
+// registerCheck is the state of one call of Committed. Its report collects the findings.
 type registerCheck struct {
 	report
 	clusters []*cluster // the initial state, then one per commit in the order of ops
@@ -171,10 +175,10 @@ func sortedForward(zones []*cluster) []*cluster {
 	return forward
 }
 
-// conflict reports two clusters that must each precede the other. If the last operation of one is a
-// fetch, that cluster is called the older one and the fetch is reported as stale: it was called
-// after the newer commit was in force. If neither ends with a fetch, or the newer one is the
-// initial state, the finding is a CommitOrder.
+// conflict reports two clusters that must each precede the other. Where possible, it describes this as a
+// stale read: the last call in one cluster (older) is a fetch, and it came after the commit of the other
+// cluster (newer) had taken effect. If neither cluster ends with a fetch, or newer is the initial state, the
+// finding is a CommitOrder.
 func (c *registerCheck) conflict(a, b *cluster) {
 	older := a
 	if older.lastOp == nil || older.lastOp.Kind != history.FetchCommitted {

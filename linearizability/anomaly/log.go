@@ -8,6 +8,16 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
+// This file checks the history of one partition. Every appended record has a unique value, so a value
+// identifies both the record and the append that wrote it.
+//
+// The check first builds the reference log, which is the best available knowledge of the partition's content.
+// Its main source is the final log, which was read after the run. A slot is one record of the reference log,
+// and slots are numbered from 0 in offset order.
+//
+// The functions in this file then compare the records in each acknowledgement and each read with the
+// reference log. order.go checks the times of the operations, and start.go the log start offsets.
+
 // Options selects the guarantees to check in addition to linearizability.
 type Options struct {
 	// Atomic means that an append's values become visible together, like one record batch.
@@ -23,7 +33,6 @@ type Options struct {
 //
 // Each value must be appended by only one operation.
 func Log(p history.Partition, ops []*history.Operation, final *history.Log, opt Options) []Finding {
-	// The checks share a reference log (logCheck.slots), the best known content of the partition.
 	c := &logCheck{ops: ops, final: final, opt: opt, report: report{partition: p}}
 	c.findWriters()
 	c.buildSlots()
@@ -47,9 +56,9 @@ type logCheck struct {
 	opt   Options
 
 	writers map[history.Value]writer
-	// slots is the reference log, in ascending offset order, and a slot is one of its records. If
-	// there is a final log, slots holds its records, preceded by the read or acknowledged ones
-	// below its start. Otherwise it holds all records that were read or acknowledged.
+	// slots is the reference log. If there is a final log, slots holds its records, preceded by the read or
+	// acknowledged records below its start offset. Otherwise slots holds all records that were read or
+	// acknowledged.
 	slots  []history.Record
 	slotOf map[history.Value]int // index in slots; the first one for a duplicate
 }
@@ -63,6 +72,7 @@ type writer struct {
 // acked reports whether an append was acknowledged with acks=all, and so must not be lost.
 func acked(o *history.Operation) bool { return o.Outcome == history.OK && !o.Weak }
 
+// findWriters fills c.writers, which maps each value to its append.
 func (c *logCheck) findWriters() {
 	n := 0
 	for _, o := range c.ops {
@@ -249,10 +259,12 @@ func (c *logCheck) checkAppends() {
 	}
 }
 
-// checkAckedRecord checks that the reference log has the record want, for which o was acknowledged.
-// A record that is at another offset is only inconsistent. A missing one is lost if the final log
-// extends beyond its offset, and unseen otherwise. If another record took its offset, that is
-// reported as well.
+// checkAckedRecord checks that the reference log has want, a record that the append o was acknowledged for.
+// It reports:
+//
+//   - InconsistentOffsets if the value is at another offset, or another value is at its offset.
+//   - LostWrite if the value is missing, and the final log extends beyond its offset.
+//   - Unseen if the value is missing, and the final log ends at or before its offset.
 func (c *logCheck) checkAckedRecord(o *history.Operation, want history.Record) {
 	actual, taken := c.valueAt(want.Offset)
 	if taken && actual == want.Value {
@@ -332,8 +344,9 @@ func (c *logCheck) checkRead(o *history.Operation) {
 	}
 }
 
-// checkReadOffset checks that the offset of a read's i-th record increases and skips no
-// slot from next on. It returns false if the rest of the read is not worth checking.
+// checkReadOffset checks the offset of record i of the read o. It must be above that of the previous record,
+// and must not skip next, the slot that the read should return at this point. The result is false if the
+// offset did not increase, which makes the rest of the read meaningless to compare.
 func (c *logCheck) checkReadOffset(o *history.Operation, i, next int) bool {
 	// skip and back are the kinds to report for a skipped record and for an offset that does not
 	// increase. Jepsen has separate names for them at the start of a response and inside it

@@ -6,26 +6,26 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// The order check.
+// This file checks that the times of the operations fit the order of the records. It uses the reference log,
+// logCheck.slots, which is the partition's content according to the final log and the responses. A slot is
+// one of its records, and slots are numbered from 0 in offset order.
 //
-// A slot is one record of the reference log (logCheck.slots), numbered in offset order.
-//
-// A log's only state is its length, which only grows. So a history whose records all agree
-// with one log is linearizable if and only if the slots can be given append times t(0) <=
-// t(1) <= ... such that every operation's observation holds at some instant of its
-// interval. An observation is "slot k exists" (length > k) or "slot k does not exist"
-// (length <= k), and bounds t(k) from one side only:
+// Once the content is known, the only state of the log is its length, which only grows. Let t(k) be the
+// instant at which slot k was appended. The history is linearizable if and only if there are times t(0) <=
+// t(1) <= ... such that what each operation saw was true at some instant between its call and its return.
+// Each operation bounds these times:
 //
 //	t(k) <= return of every operation that saw slot k, or appended it and was acknowledged
 //	t(k) >= call of every operation that saw slot k missing, or appended it
 //
-// An operation that reports an exact length makes both observations, about adjacent slots.
-// Since t is ascending, if each holds at some instant of the interval, both hold at a
-// common one. It remains to check, for each k, that the greatest lower bound of the slots
-// up to k does not exceed the upper bound of k.
+// Since t ascends, a lower bound of one slot also applies to all later slots. So the times exist if and only
+// if, for each k, no lower bound of the slots up to k exceeds the upper bound of k. checkOrder collects the
+// bounds, and compareBounds makes this test.
 //
-// An append of unknown outcome gives no upper bound if it is in the log, and never happened
-// if it is not.
+// An operation that reports an exact length saw one slot present and the next one missing. Treating these as
+// two separate bounds loses nothing: if each was true at some instant of the operation, both were true at
+// once. An append of unknown outcome gives only a lower bound if its records are in the log, and is taken not
+// to have happened if they are not.
 
 // bound is a limit on a slot's append time, with the operation that implies it.
 type bound struct {
@@ -33,6 +33,7 @@ type bound struct {
 	op *history.Operation
 }
 
+// bounds holds the tightest bounds on the append time of each slot.
 type bounds struct {
 	lower, upper []bound // by slot; op is nil where there is none
 }
@@ -142,9 +143,13 @@ func (c *logCheck) compareBounds(b *bounds) {
 	}
 }
 
-// reportOrder reports that slot k existed by up.at, although low.op shows that lowSlot <= k did not
-// exist before the later time low.at. If low.op is a read, it is stale. If it is an append, then
-// up.op is either a read that saw the future or an earlier append that got a higher offset.
+// reportOrder reports two bounds that conflict: slot k existed by up.at, but lowSlot, which is k or an
+// earlier slot, did not exist before the later time low.at. The kind of finding depends on the operations
+// behind the bounds:
+//
+//   - low.op is a read: it missed a record that existed (StaleRead).
+//   - low.op is an append and up.op a read: the read saw a record too early (FutureRead).
+//   - Both are appends: the earlier one got the higher offset (RealtimeOrder).
 func (c *logCheck) reportOrder(low, up bound, lowSlot, k int) {
 	f := Finding{
 		Operations: []int{low.op.ID, up.op.ID},
@@ -181,9 +186,9 @@ func (c *logCheck) batchStarts() []int {
 	return first
 }
 
-// extendToBatches gives a batch's first slot the lower bounds of all its slots: an
-// operation that missed one record preceded the whole batch. Lower bounds apply to all
-// later slots, so the upper bounds need no change.
+// extendToBatches tightens the bounds for atomic appends. A batch appears at one instant, so a lower bound of
+// any of its slots is also one of its first slot. first is the result of batchStarts. The upper bounds need
+// no change, because compareBounds applies the first slot's lower bound to the rest of the batch.
 func (b *bounds) extendToBatches(first []int) {
 	for i := range first {
 		if l := b.lower[i]; l.op != nil {

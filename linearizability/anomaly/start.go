@@ -10,19 +10,19 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// The check of log start offsets. For a DeleteRecords, From is the requested offset and Start
-// the log start offset in the response.
+// This file checks the log start offsets in responses against the DeleteRecords operations. In such an
+// operation, From is the offset below which the client asked to delete, and Start is the log start offset in
+// the response.
 //
-// The log start offset is a register that only deletions raise. An acknowledged deletion is
-// visible to every later request. An unacknowledged one may be visible and then vanish, if
-// a replica that has not applied it becomes the leader. No response may show more deleted
-// than was requested. So the start offset in each response must lie between two bounds:
+// Only deletions raise the log start offset. An acknowledged deletion must be visible to every later request.
+// An unacknowledged one may be visible and then vanish again, if a replica that has not applied it becomes
+// the leader. So the start offset in a response must lie between two bounds:
 //
-//	lower: the highest Start of a deletion that returned before the request's call
-//	upper: the highest From of a deletion that was called before the response
+//	floor:   the highest Start of a deletion that was acknowledged before the request's call
+//	ceiling: the highest From of a deletion that was called before the request's return
 //
-// The lower bound is exact: if any linearization exists, so does the one that puts
-// deletions as late as possible, at their returns, and reads at their calls.
+// A history that respects the floor needs no search for an order. Deletions can always be taken to happen at
+// their returns and reads at their calls, which is the order that demands least of the reads.
 
 // reportsStart reports whether an operation's response has a log start offset.
 func reportsStart(o *history.Operation) bool {
@@ -65,16 +65,15 @@ func (s deletions) before(t history.Time) deletion {
 
 // checkStart compares the log start offsets in responses with the deletions.
 func (c *logCheck) checkStart() {
-	// requested gives the upper bound, called ceiling below, and acknowledged the lower bound,
-	// floor.
+	// requested gives the ceiling at each time, and acknowledged the floor.
 	var requested, acknowledged deletions
 	for _, o := range c.ops {
 		if o.Kind != history.DeleteRecords || o.Outcome == history.Failed {
 			continue
 		}
 		to := o.From
-		// A deletion up to the high watermark sets no upper bound here. checkOrder checks that the
-		// deleted records existed.
+		// A deletion up to the high watermark names no offset, so it lifts the ceiling entirely. checkOrder
+		// still checks that the deleted records had been appended.
 		if to == history.NoOffset {
 			to = math.MaxInt64
 		}

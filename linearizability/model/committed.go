@@ -9,8 +9,14 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// This file checks a group's committed offset as a register. Every commit carries a unique
-// token, so a fetch shows exactly which commit it read.
+// This file prepares Porcupine's check of a group's committed offset in one partition. The model is a
+// register that commits write and fetches read. Every commit carries a unique token, so a fetch shows exactly
+// which commit it read.
+//
+// A long history is split into windows that are searched separately. The unit of splitting is a cluster: a
+// commit together with the fetches that returned it. A fetch is legal only after its own commit, so a window
+// that has the fetch must have that commit too. Leaving out other clusters cannot make a legal history
+// illegal.
 
 // register is a commit or a fetch of a committed offset. It is also the model's state, in
 // which only token and offset are set.
@@ -45,10 +51,9 @@ func committedModel() porcupine.Model {
 	}
 }
 
-// Committed splits the commits and fetches of one group in one partition into windows. A
-// commit and the fetches that returned it form a cluster, which stays together. A commit of
-// unknown outcome takes the return time of the first such fetch. If there is none, it is
-// assumed not to have happened.
+// Committed returns the windows for the commits and fetches of one group in one partition. A commit of
+// unknown outcome must have taken effect by the time that a fetch first returned it, so that becomes its
+// return time. If no fetch returned it, it is assumed not to have happened.
 func Committed(group string, p history.Partition, ops []*history.Operation, limits Limits) []*Window {
 	deadline := make(map[history.Value]history.Time) // first return of a fetch, by token
 	for _, o := range ops {
@@ -86,11 +91,11 @@ func Committed(group string, p history.Partition, ops []*history.Operation, limi
 			all = append(all, operation(o, register{o.ID, false, o.Token, o.Committed}, o.Return))
 		}
 	}
-	// Group the operations by cluster. The sort is stable and the commits were added first, so each
-	// commit precedes its fetches.
+	// Group the operations by cluster. The sort is stable and the commits were added first, so each commit
+	// precedes its fetches.
 	//
-	// Fetches without a matching commit sort into the first window. An empty result is legal only
-	// there, at the start, and an unknown token is illegal anywhere.
+	// Fetches that match no commit have cluster 0 and come first. That suits a fetch that found no offset,
+	// which is legal only before all commits. A fetch of an unknown token is illegal wherever it is put.
 	sort.SliceStable(all, func(i, j int) bool {
 		return cluster[all[i].Input.(register).token] < cluster[all[j].Input.(register).token]
 	})

@@ -11,31 +11,32 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// This file checks a committed offset that can also be cleared, by deleting the offset, its
-// group or its topic.
+// This file prepares Porcupine's check of a committed offset that deletions can clear. It extends the model
+// in committed.go, a register that holds the offset and the unique token of the last commit. A cleared
+// register holds NoOffset and token 0. There are two kinds of deletion:
+//
+//   - An offset deletion (OffsetDelete or DeleteGroups) is an ordinary operation. It is modelled as a commit
+//     of the cleared value.
+//   - A topic deletion reaches the group's coordinator after an unknown delay, so it may clear the offset
+//     once, at any time after its call. It is not an operation of the model. Instead, when a fetch finds no
+//     offset although the register has one, the model uses up a topic deletion to explain that.
 
-// deletableState is the state of a committed offset that deletions of its topic also clear.
-// The coordinator learns of a deletion after an unknown delay, so each deletion may clear
-// the offset once, at any time after its call.
+// deletableState is the model's state: the register, and the topic deletions that have been used up.
 type deletableState struct {
 	register
 	deletionsApplied int          // number of topic deletions that have cleared the offset
 	lastDeletionCall history.Time // call time of the last of them
 }
 
-// deletableOp is an operation on a deletableState, with its return time.
+// deletableOp is a commit, a fetch or an offset deletion. It carries its return time, which the model
+// compares with the call times of topic deletions.
 type deletableOp struct {
 	register
 	returned history.Time
 }
 
-// deletableModel returns the model of a deletableState. It extends committedModel, a register that
-// holds the offset and the unique token of the last commit. An offset deletion is a commit of token
-// 0 and NoOffset.
-//
-// Topic deletions are not operations of the model: deletions holds their call times, in ascending
-// order. The model applies one only when a fetch needs it, and always the earliest unused one,
-// which constrains later steps least.
+// deletableModel returns the model. deletions holds the call times of the topic deletions, in ascending
+// order. The model always uses the earliest one that is left, because that rules out the fewest later steps.
 func deletableModel(deletions []history.Time) porcupine.Model {
 	m := committedModel()
 	registerStep := m.Step
@@ -66,13 +67,15 @@ func deletableModel(deletions []history.Time) porcupine.Model {
 
 const minTime = history.Time(math.MinInt64)
 
-// Forgotten returns one window with all commits, fetches and offset deletions of one group
-// in one partition. deletions holds the call times of the topic's deletions, in ascending
-// order. A fetch returns the same empty result after every deletion, so the history cannot
-// be split by commit as in Committed.
+// Forgotten returns the window for one group's committed offset in one partition, when deletions may have
+// cleared it. ops holds the commits, fetches and offset deletions. deletions holds the call times of the
+// topic deletions, in ascending order.
 //
-// A commit of unknown outcome that no fetch returned is assumed not to have happened. So is
-// an offset deletion of unknown outcome if no fetch came back empty after its call.
+// There is only one window. Committed splits a history by the commit that each fetch read, but an empty fetch
+// does not show which deletion it saw.
+//
+// A commit of unknown outcome that no fetch returned is assumed not to have happened. The same goes for an
+// offset deletion of unknown outcome, if no fetch came back empty after its call.
 func Forgotten(group string, p history.Partition, ops []*history.Operation, deletions []history.Time, limits Limits) *Window {
 	w := &Window{Name: fmt.Sprintf("%s group %s", p, group), model: deletableModel(deletions), maxSteps: limits.Steps}
 	last := make(map[history.Value]history.Time) // latest return of a fetch, by token

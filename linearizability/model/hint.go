@@ -7,13 +7,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// hint returns a copy of a log's operations, whose inputs are logSteps, with delayed call times.
-// Porcupine tries operations in the order of their calls, so its search then tries the likely order
-// first: the order of the final log. An append comes after the appends of earlier records, and
-// after the reads that saw the log end just before it.
+// This file speeds up Porcupine's search of a log's history. The model of a log is its length, and each
+// operation is a logStep: either an append that grows the length, or a read that shows the length to be
+// exactly, at least or at most some value.
 //
-// The intervals between call and return only shrink, so a history that is legal with the delayed
-// calls is legal without them.
+// The final log already suggests an order: by length, with the reads of each length before the append that
+// extends it. Porcupine cannot be given an order, but it tries operations in the order of their calls. So
+// hint delays the calls until they are in the suggested order, as far as the returns allow.
+
+// hint returns a copy of ops in the suggested order, with delayed calls. Delaying a call only removes
+// possible orders, so if the copy is legal, ops is legal too. The converse does not hold.
 func hint(ops []porcupine.Operation) []porcupine.Operation {
 	order := slices.Clone(ops)
 	slices.SortStableFunc(order, func(a, b porcupine.Operation) int {
@@ -33,10 +36,9 @@ func hint(ops []porcupine.Operation) []porcupine.Operation {
 		i, _ := slices.BinarySearch(times, t)
 		return int64(i) * spacing
 	}
-	// Delay each call to the latest call so far, but not beyond the operation's own return. A
-	// lengthAtLeast read, which shows only a lower bound of the log's length, may take effect later
-	// than its place in this order, so it delays no other operation. A lengthAtMost read, which
-	// shows only an upper bound, may take effect earlier, so it is not delayed.
+	// Delay each call to the latest call among the operations before it, but not beyond its own return. Two
+	// kinds of read have no fixed place in the order. A lengthAtLeast read may belong later, so its call
+	// delays no other. A lengthAtMost read may belong earlier, so its call is not delayed.
 	latest := int64(0)
 	for i := range order {
 		o := &order[i]

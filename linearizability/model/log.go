@@ -10,12 +10,24 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 
-// logStep is an operation on the log model, whose state is a length. Lengths count the
-// records of the final log, and a slot is an index into those records.
+// This file prepares Porcupine's check of one partition's appends and reads.
+//
+// The final log, which was read after the run, already fixes the content and order of the records. A slot is
+// an index into its records. What is left to check is when each record appeared, so the model's state is just
+// a length: the number of slots that exist so far. The work has two steps:
+//
+//   - The resolver looks up each operation's records in the final log, and turns the operation into a
+//     logStep. An append grows the length from one value to another, and a read observes the length. An
+//     operation that disagrees with the final log is a contradiction, which needs no search.
+//   - resolver.split divides the slots into consecutive ranges. The steps of one range form a window, which
+//     Porcupine searches on its own.
+
+// logStep is an operation on the model.
 type logStep struct {
 	id   int // history ID of the operation
 	kind logStepKind
-	// lengthGrows changes the length from from to to. The other kinds compare it with to.
+	// A step of kind lengthGrows requires the length to be from, and sets it to to. The other kinds are
+	// reads, which compare the length with to.
 	from, to int
 }
 
@@ -82,7 +94,8 @@ func Log(p history.Partition, ops []*history.Operation, final *history.Log, atom
 	if len(r.slotOf) != len(final.Records) {
 		return nil, fmt.Errorf("%w: %d values in %d records", ErrContradiction, len(r.slotOf), len(final.Records))
 	}
-	// Reads come first, because they set the deadlines of unacknowledged appends.
+	// Reads come first. An unacknowledged append has no return time that bounds it, so it gets a deadline
+	// instead: the earliest return of a read that saw its records.
 	for _, o := range ops {
 		if o.Outcome == history.OK && (o.Kind == history.Read && !o.OutOfRange || o.Kind == history.ListEnd) {
 			r.addRead(o)
@@ -260,9 +273,9 @@ func (r *resolver) written() []bool {
 	return w
 }
 
-// split divides the slots into ranges and makes windows of them. A window has the appends
-// that fill its slots and the reads that compare the length with one in its range. Adjacent
-// windows share the length at their boundary.
+// split divides the slots into ranges and returns their windows. A window has the appends that fill its
+// range, and the reads whose observed length lies in that range. A read of the length at a boundary belongs
+// to the windows on both sides.
 func (r *resolver) split(p history.Partition, limits Limits) []*Window {
 	sort.SliceStable(r.appends, func(i, j int) bool {
 		return r.appends[i].Input.(logStep).from < r.appends[j].Input.(logStep).from
