@@ -13,14 +13,21 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// committer commits the offsets of this node's clients. Each node is the only member of its
-// own consumer group, and a key's committed offset is the greatest in any group.
+// This file implements Maelstrom's commit_offsets and list_committed_offsets with Kafka's consumer groups.
 //
-// Within a group the last commit wins, so a delayed commit could lower an offset. To
-// prevent that, the node rejoins after a failed commit, which fences its previous member id
-// (KIP-345).
+// In Maelstrom, any node may commit an offset for a key, and the committed offset should never decrease. In a
+// Kafka group, the last commit wins even if it is lower. So each node commits to a group of its own, in which
+// it is the only member, and sends only offsets that are higher than the group's. A key's committed offset is
+// the greatest in any node's group.
 //
-// Offsets are keyed by topic and follow Kafka's convention: the next record to read.
+// A commit that timed out could still arrive after a later one and lower the offset. To prevent that, the
+// node joins its group again after any failed commit. It is a static member (KIP-345), so the coordinator
+// then rejects requests with its previous member id.
+//
+// Maelstrom commits the last processed offset of a key. Kafka commits the next offset to read, in the key's
+// topic. service.commit and service.list convert between the two, and the other functions use Kafka's form.
+
+// committer lets one commit run at a time, and keeps the node's group membership between commits.
 type committer struct {
 	lock       chan struct{} // a semaphore of size one that guards membership
 	membership *membership   // nil if the node must join
@@ -73,9 +80,9 @@ func (s *service) commitOnce(ctx context.Context, offsets map[string]int64) erro
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	// On a slow network, let the attempt outlive the client's deadline by twice s.slack, the
-	// allowance for network delay. Cancelling it would force another join, which takes longer than
-	// the next client waits.
+	// Cancelling an attempt at the client's deadline would force another join. On a slow network, a join
+	// takes longer than the next client waits, so that client would fail too. The attempt therefore gets
+	// extra time: twice s.slack, the allowance for network delay.
 	if deadline, ok := ctx.Deadline(); ok && s.slack > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(2*s.slack))

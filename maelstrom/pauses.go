@@ -5,9 +5,12 @@ import (
 	"time"
 )
 
-// pauseDetector detects that the process was suspended. A request read just after a pause may have
-// waited in the pipe throughout, so its client may have given up. A goroutine ticks regularly, and
-// a long gap between ticks is a pause.
+// This file lets a node notice that its process was suspended, as by SIGSTOP. A request that is read just
+// after such a pause may have waited in the input pipe throughout it, and its client may have given up. The
+// node must not respond then, because Maelstrom ignores all further output of a node that writes to a client
+// that has left. Requests carry no timestamp, so the node assumes that they are as old as the pause.
+
+// pauseDetector detects pauses. A goroutine ticks regularly, and a long gap between two ticks is a pause.
 type pauseDetector struct {
 	mu      sync.Mutex
 	ticked  time.Time // the latest tick
@@ -20,7 +23,8 @@ const (
 	pauseTick = 50 * time.Millisecond
 	// minPause is the gap between ticks above which the process counts as suspended.
 	minPause = 500 * time.Millisecond
-	// backlogTime is how long after a pause the input may still date from before its end.
+	// backlogTime is how long after a pause the node assumes that it is still reading requests that were sent
+	// during the pause.
 	backlogTime = time.Second
 )
 

@@ -16,8 +16,19 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/mesh"
 )
 
-// kindClient is the kind of mesh connection that forwards client requests to another node.
-// Lower kinds are the wire.Link values of inter-broker connections.
+// This file connects the nodes of a cluster under Maelstrom, where there are no sockets. Package mesh builds
+// ordered connections from Maelstrom's messages, and peerNetwork owns all of a node's connections. There are
+// three kinds, each in its own file:
+//
+//   - A peerLink (peers.go) carries this broker's requests to another broker, such as replica fetches.
+//   - A remoteClient (remote_client.go) carries the Kafka requests that this node makes to another node on
+//     behalf of Maelstrom's clients.
+//   - A serverConn (server.go) is the receiving end of either kind.
+//
+// Client requests to this node's own broker need no connection, and go through the localClient.
+
+// kindClient is the mesh.Conn.Kind of a remoteClient's connection. A peerLink uses its wire.Link as the kind,
+// so kindClient is the first number above those.
 const kindClient = int(wire.LinkCount)
 
 const (
@@ -29,12 +40,10 @@ const (
 	dialDelay = 300 * time.Millisecond
 )
 
-// peerNetwork holds a node's connections to other nodes: inter-broker links in both
-// directions, and connections for forwarded client requests. It replaces broker/peer and
-// broker/tcp, using Maelstrom's messages instead of sockets.
+// peerNetwork holds a node's connections to other nodes. It takes the place of broker/peer and broker/tcp.
 //
-// mu guards all connection state, and nothing blocks while holding it: messages go to the
-// outbox, events go to the broker's inbox, and writeResponses releases it to read files.
+// mu guards all connection state. Nothing blocks while holding it: outgoing messages and events for the
+// broker are only queued, and writeResponses releases it before it reads files.
 type peerNetwork struct {
 	self   wire.PeerHello // this node's identity in the inter-broker handshake
 	others []member

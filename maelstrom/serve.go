@@ -24,6 +24,17 @@ import (
 	"github.com/pawlbroker/pawl/maelstrom/protocol"
 )
 
+// This file is the node's main loop. Maelstrom's Go library normally reads the input and calls a handler for
+// each request, but it cannot read long lines or drop late responses. So server.read reads the input first,
+// and routes each line:
+//
+//   - A message from another node goes to the broker's network.
+//   - A client request goes through a pipe to the library, which calls server.init or server.handle. If the
+//     line is too long for the library, read calls handle itself.
+//
+// handle executes the request through the service, which translates it to Kafka requests. All output goes
+// through the outbox, a queue that drops a response once its deadline has passed.
+
 const (
 	// requestTimeout limits the work on a request, from the earliest time at which it may
 	// have been sent.
@@ -37,8 +48,7 @@ const (
 // maxLine is the longest line that Maelstrom's library reads, in bytes.
 const maxLine = bufio.MaxScanTokenSize - 1
 
-// server runs one Maelstrom node. Maelstrom's Go library dispatches client requests to the
-// handlers. Messages from other nodes, and lines too long for the library, bypass it.
+// server runs one Maelstrom node.
 type server struct {
 	cfg    Config
 	acks   int16 // of Produce requests; acksAll unless a test injects a bug
@@ -69,8 +79,7 @@ func Serve(cfg Config, in io.Reader, out io.Writer, logger *slog.Logger) error {
 	return serve(cfg, acksAll, in, out, logger)
 }
 
-// serve implements Serve. s.read filters the input and passes client requests to the library
-// through a pipe. The library's output and the node's own both go through s.out.
+// serve implements Serve. acks is the setting of its Produce requests.
 func serve(cfg Config, acks int16, in io.Reader, out io.Writer, logger *slog.Logger) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -12,12 +12,20 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// This file handles inbound mesh connections: inter-broker links, and client requests that other
-// nodes forward. It posts their requests to the broker and sends its responses.
+// This file handles the connections that other nodes open to this one. They carry either inter-broker
+// requests or forwarded client requests.
+//
+// Package transport has the protocol logic, as state machines without I/O. A transport.Conn splits one
+// connection's bytes into requests and queues its responses. The transport.Server applies admission control:
+// when requests hold too much memory, it suspends connections until some is freed. The code here only moves
+// data between these, the mesh and the broker:
+//
+//	requests:  mesh -> Received -> read -> the broker
+//	responses: the broker -> Reply -> scheduleWrite -> writeResponses -> mesh
+//
+// Every step that may free memory is followed by resume, which continues the suspended connections.
 
-// serverConn connects an inbound mesh connection to its state machine, which splits the bytes into
-// requests, applies admission control and queues the responses. network.mu is held when its methods
-// are called.
+// serverConn is one inbound connection. network.mu is held when its methods are called.
 type serverConn struct {
 	network *peerNetwork
 	id      uint64
