@@ -16,8 +16,12 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// exhaust holds the flags of pawlsim exhaust, which repeats one fault-free run many times and
-// injects a fault at a different point each time. Worker processes (try.go) execute the runs.
+// This file is the parent process of pawlsim exhaust. The command takes one simulated run without faults, and
+// repeats it with a fault injected at each file system call or packet in turn. Worker processes (try.go)
+// enumerate these runs and execute a share each. A worker prints one JSON trial for each run, and finally a
+// summary. The parent adds up the trials, and stops at the first run that fails.
+
+// exhaust holds the flags of pawlsim exhaust.
 type exhaust struct {
 	options
 	seed       uint64
@@ -31,6 +35,7 @@ type exhaust struct {
 	asJSON     bool
 }
 
+// flags registers the flags that the parent and its workers share.
 func (e *exhaust) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	e.options.flags(cmd)
@@ -90,6 +95,7 @@ type exhaustSummary struct {
 // fails.
 func (e *exhaust) run(stdout, stderr io.Writer) error {
 	start := time.Now()
+	// Reject an invalid --faults before any worker starts.
 	if _, err := e.kinds(); err != nil {
 		return err
 	}

@@ -24,13 +24,21 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// This file implements pawlsim mutate. It builds one simulator binary that contains every
-// mutant, each behind a switch. Worker processes then run probes: a probe is the run of one seed
-// with one mutant switched on (probe.go).
+// This file implements pawlsim mutate, which measures how many small bugs the simulator detects.
+//
+// A mutant, also called a change, is a generated change to one expression of the broker. A run reaches a
+// mutant if the mutant would alter the result of that expression during the run. A mutant is killed if a run
+// with it fails, either in a checker of the simulator or in an assertion of the broker. The command has four
+// steps:
+//
+//   - begin builds one simulator binary that contains every mutant, each behind a switch.
+//   - runBaseline runs seeds with all switches off, and notes which mutants each seed reaches.
+//   - try runs each mutant with a few of the seeds that reach it.
+//   - print lists the mutants that survived, and the percentage that was killed.
+//
+// Worker processes execute the runs. A probe (probe.go) is the request for one run, and then its result.
 
-// mutateFlags holds the flags of pawlsim mutate. A mutant, also called a change, is a small
-// generated change to one expression of the broker. A run reaches it if it would alter that
-// expression's result.
+// mutateFlags holds the flags of pawlsim mutate.
 type mutateFlags struct {
 	packages []string
 	seeds    int
@@ -186,8 +194,8 @@ func (h *mutationRun) record(p *probe) {
 	f := &h.mutants[p.Mutant-1]
 	f.seeds = append(f.seeds, p.Seed)
 	f.byAssertion = cmp.Or(f.byAssertion, p.Assertion)
-	// zoo.Inside matches the broker's own assertions and panics. p.Check is empty if the run
-	// passed.
+	// p.Check names the check that failed, and is empty if the run passed. zoo.Inside reports whether that
+	// name stands for an assertion or panic in the broker, as opposed to a checker.
 	if zoo.Inside(p.Check) {
 		f.byAssertion = cmp.Or(f.byAssertion, p.Check)
 	} else {
@@ -286,7 +294,8 @@ func (h *mutationRun) wanted() []*mutantState {
 // reach the mutant often.
 func (h *mutationRun) tryOne(r *prober, f *mutantState) error {
 	reach := h.reach(f)
-	// Sort by Events/Asked, where Asked grows with how often the run reaches the mutant.
+	// Sort by ascending Events/Asked, cross-multiplied to stay in integers. Events is the length of the run,
+	// and Asked grows with how often the run reaches the mutant.
 	slices.SortStableFunc(reach, func(a, b *probe) int {
 		return cmp.Compare(a.Events*int64(b.Asked[f.number]), b.Events*int64(a.Asked[f.number]))
 	})

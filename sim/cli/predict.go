@@ -15,9 +15,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/evaluation"
 )
 
-// predictBackend is a way to run scenarios, with its defaults. A scenario, drawn from a seed, is
-// some days of load on a cluster with at most one gradual failure. Its trace holds the telemetry
-// that the predictors see.
+// This file implements pawlsim predict, which measures how well the broker's predictors (broker/predict) warn
+// of gradual failures.
+//
+// A scenario, drawn from a seed, is some days of load on a cluster with at most one such failure. Running it
+// yields a trace, the telemetry that the predictors see. The command chooses warning thresholds on the traces
+// of one range of seeds (tuning), and scores them on a separate range (reporting), so that the score does not
+// come from the data that the thresholds were fitted to.
+
+// predictBackend is a way to turn a scenario into a trace, with its default flags.
 type predictBackend struct {
 	run          func(*evaluation.Scenario) (*evaluation.Trace, error)
 	minute       time.Duration // simulated time that stands for one minute of a scenario
@@ -25,6 +31,8 @@ type predictBackend struct {
 	tune, report string        // default seed ranges for tuning and for reporting
 }
 
+// predictBackends holds the values of --backend. "cluster" simulates the brokers, and "model" only computes
+// their telemetry, which is much faster.
 var predictBackends = map[string]predictBackend{
 	"cluster": {evaluation.RunCluster, evaluation.ClusterMinute, 1, "1-21", "10001-10056"},
 	"model":   {evaluation.RunModel, time.Minute, 7, "1-280", "10001-10700"},

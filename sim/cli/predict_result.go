@@ -9,8 +9,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/evaluation"
 )
 
-// predictResult is the output of `pawlsim predict`. Times and rates are in scenario time, which the
-// cluster backend compresses: its nodes' clocks advance by one second for each minute.
+// This file formats the result of pawlsim predict. That command simulates scenarios with gradual failures,
+// and scores three methods of warning about them:
+//
+//   - shipped: the broker's predictors with their default thresholds.
+//   - tuned: the same predictors with thresholds that were selected on other seeds.
+//   - fixed: thresholds on raw metrics, selected in the same way, for comparison.
+
+// predictResult is the output of `pawlsim predict`. Times and rates are in the time of the scenario. The
+// cluster backend runs a scenario compressed, with one second on the nodes' clocks for each of its minutes.
 type predictResult struct {
 	Backend           string       `json:"backend"`
 	TuneSeeds         string       `json:"tune_seeds"`
@@ -19,7 +26,7 @@ type predictResult struct {
 	NodeDays          float64      `json:"node_days"`           // observed time, summed over the nodes
 	SimulatedNodeDays float64      `json:"simulated_node_days"` // NodeDays by the nodes' clocks
 	Rows              []predictRow `json:"rows"`
-	BenignSlowDisks   int64        `json:"benign_disk_slow_alerts"` // alerts about slowdowns that passed
+	BenignSlowDisks   int64        `json:"benign_disk_slow_alerts"` // alerts about disk slowdowns that were only temporary
 }
 
 // predictRow is the score of one prediction method on one kind of failure. The lead time is how
@@ -57,6 +64,7 @@ func newPredictResult(o *predictOptions, report *evaluation.Report) *predictResu
 	return r
 }
 
+// add appends the row for one kind of failure and one method, whose counts are t.
 func (r *predictResult) add(kind string, method evaluation.Method, threshold *predict.Threshold, t evaluation.Tally) {
 	shareOf := func(total int64) *float64 {
 		if total == 0 {

@@ -18,6 +18,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
+// This file has both ends of the worker protocol of pawlsim mutate. The worker is a simulator binary that
+// contains many mutants: small changes to the broker, each behind a numbered switch. The parent (prober)
+// writes a probe to the worker's standard input as JSON. The worker (probeCommand) runs it and writes it back
+// with the result.
+//
+// A mutant may loop or allocate forever, and a goroutine cannot be stopped. So a worker that exceeds a limit
+// exits, and the parent records that as the result and starts another.
+
 // probe is the run of one seed with one mutant. The parent sets Mutant, Seed and LimitMS, and the
 // worker process returns it with the other fields set. Failed assertions are recorded and do not
 // stop the run.

@@ -22,6 +22,14 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
+// This file implements pawlsim sweep, which runs a range of seeds and sums up the results. Each seed runs
+// twice, and the hashes of the two event traces must be equal, which checks that the simulator is
+// deterministic. With n workers, each takes every n-th seed. A worker is usually a child process (pawlsim
+// work) that prints one JSON report for each seed.
+//
+// With --require-marks, the sweep also fails if its runs tested too little. A mark is a coverage point: a
+// named situation that the simulator counts whenever a run reaches it. sim/marks.txt lists them.
+
 // seeds is a range, both ends inclusive.
 type seeds struct{ from, to uint64 }
 
@@ -46,7 +54,7 @@ type sweep struct {
 	keepGoing bool
 	once      bool
 	asJSON    bool
-	marks     bool // --require-marks; a mark is a coverage point
+	marks     bool // --require-marks
 	cpuLimit  time.Duration
 }
 
@@ -149,17 +157,18 @@ type worker struct {
 	stop func()
 }
 
-// start starts the worker for every n-th seed of r, beginning with the one at the given index. One
-// process simulates one run at a time. A single worker runs in this process. However, only exiting
-// stops a run that does not end, so a sweep that must keep going always uses child processes.
+// start starts worker number index of n, which runs the seeds r.from+index, r.from+index+n and so on.
+//
+// A sole worker normally runs in this process. With --keep-going it is a child process too, because the only
+// way to stop a run that does not end is to exit its process, and the sweep must survive that.
 func (s *sweep) start(index uint64, n int, r seeds, stderr io.Writer) (worker, error) {
 	if n == 1 && !s.keepGoing {
 		seed := r.from
 		return worker{func() (report, error) { seed++; return s.twice(seed-1, func(report) {}) }, func() {}}, nil
 	}
 	next, stop, err := spawn(s.workerArgs(index, n), stderr)
-	// A child exits after it reports a run that does not end. index follows the worker's next seed,
-	// so that the next call can start a replacement there.
+	// A child exits after it has reported a run that does not end. index is kept at the position of the
+	// worker's next seed, so that a new child can continue from there.
 	exited := false
 	return worker{func() (rep report, err error) {
 		if exited {
@@ -331,15 +340,16 @@ func (s *summary) add(r *report) {
 	}
 }
 
-// The numbers of seeds from which --require-marks fails a sweep because a fault never took effect,
-// or a coverage point was never reached. Shorter sweeps may miss them by chance.
+// A short sweep may miss a fault or a coverage point by chance. So --require-marks demands that every enabled
+// fault took effect only in a sweep of at least seedsForFaults seeds, and that every coverage point was
+// reached only in one of at least seedsForMarks.
 const (
 	seedsForFaults = 500
 	seedsForMarks  = 1000
 )
 
-// maxWaivedPercent bounds the share of runs with liveness waived, from seedsForMarks seeds.
-// sim/CHECKS.md gives the measured share.
+// maxWaivedPercent is the highest percentage of runs that may skip (waive) their liveness checks, in a sweep
+// of at least seedsForMarks seeds. sim/CHECKS.md gives the measured percentage.
 const maxWaivedPercent = 20
 
 // addEnabledFaults adds the faults that a run's configuration enables to wanted.

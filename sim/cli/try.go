@@ -15,8 +15,20 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// trial is the result of one run, as a worker process of pawlsim exhaust prints it. Each run
-// repeats the same fault-free run with one or two faults added.
+// This file is the worker process of pawlsim exhaust. A simulated run is described by a plan, which lists its
+// client operations and faults. Runs are deterministic, so adding a fault to a plan changes nothing before
+// that fault. The worker proceeds in three steps:
+//
+//   - It runs the seed without faults (scenario). That yields the base plan, and the number of file system
+//     calls and packets in the run.
+//   - It lists the injection points (points): each kind of fault at each of those calls or packets.
+//   - For its share of the points, it runs the base plan with that one fault. It may then add a second fault
+//     (followUps): another lost packet, or another power cut during recovery.
+//
+// A power cut has several possible results, depending on which unsynced writes survive, so each is tried
+// several times. Many of them leave the same disk contents, and the worker ends such a duplicate run early.
+
+// trial is the result of one run, which the worker prints as JSON for the parent process.
 type trial struct {
 	Fault     string     `json:"fault,omitempty"` // empty in the worker's final summary
 	Line      string     `json:"line,omitempty"`  // the injected faults, as in a plan
@@ -81,9 +93,10 @@ func (e *exhaust) kinds() ([]swarm.Fault, error) {
 	return kinds, err
 }
 
-// loadSettings returns the settings of the run. Many concurrent clients make group commits
-// large, so that many operations need few file system calls. Files are small, so that
-// there are several of each kind. In a cluster, acknowledged records are on two disks.
+// loadSettings returns the settings of the base run, chosen to cover much with few injection points. Many
+// concurrent clients make the batches of each sync large, so the operations need few file system calls. Files
+// are small, so that the run creates several of each kind. In a cluster, min_isr puts each acknowledged
+// record on two disks.
 func (e *exhaust) loadSettings() string {
 	const load = "producers=80 idempotent=80 readers=25 deleters=2 admins=2 committers=5 members=0 passers=0 sessions=2 partitions=2 acks=-1 " +
 		"think_us=1000 net_us=5000 disk_us=20000 split_percent=0 restart_percent=0 journal_file_bytes=8192 checkpoint_bytes=8192 "
@@ -130,9 +143,9 @@ func (e *exhaust) points() (plan.Plan, []plan.Fault, error) {
 		return plan.Plan{}, nil, err
 	}
 	var out []plan.Fault
-	// r.Calls counts the injection points by node index and kind. Node ids (On) and calls count
-	// from 1. N selects the fault's random stream, so each N draws another disk state after a power
-	// cut.
+	// r.Calls has the number of injection points by node index and kind of fault. In a plan.Fault, On is the
+	// node id and Call the number of the call or packet, both from 1. N seeds the fault's random choices, so
+	// each N gives another disk state after a power cut.
 	for node, calls := range r.Calls {
 		for _, kind := range kinds {
 			for call := int64(1); call <= calls[kind]; call += int64(max(e.every, 1)) {
@@ -189,8 +202,9 @@ func (t *trier) run(faults ...plan.Fault) (sim.Result, error) {
 		last.before = faults[0]
 	}
 	cuts := 0
-	// Cut is called at each power cut, and returns whether the run continues. At the run's last
-	// power cut, stop if an earlier run has already reached the same state.
+	// The simulator calls Cut at each power cut, and ends the run if it returns false. Only the cut of the
+	// last fault is compared with those of earlier runs: if one of them reached the same state, the rest of
+	// this run would repeat it.
 	r, err := sim.Run(p, sim.Options{Cut: func(event int64, left uint64) bool {
 		if cuts++; cuts < len(faults) {
 			return true

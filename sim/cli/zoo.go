@@ -17,10 +17,19 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// This file implements pawlsim zoo. The zoo (sim/zoo) is a set of mutants: known bugs, each a
-// small patch to the broker. The command builds the simulator with each mutant and requires that
-// a checker detects it. A mutant's baseline, or pace, is the number of seeds that this usually
-// takes.
+// This file implements pawlsim zoo, which tests that the simulator still detects known bugs.
+//
+// The zoo (sim/zoo) is a set of mutants. Each is a small patch that puts a bug into the broker. Its file also
+// names the faults and settings under which the bug shows, and the checkers that are expected to detect it.
+// For each mutant, the command builds a simulator with the patch and runs seeds. The mutant is killed when an
+// expected checker fails on a seed that passes without the patch.
+//
+// The broker's own assertions often notice the bug first. They do not count, because the checkers are what is
+// being tested, so the command then searches again with assertions disabled.
+//
+// A mutant's pace is the number of seeds that a kill takes on average. The pace saved in sim/zoo/pace.txt is
+// its baseline. The baseline limits the number of seeds, so the command also fails if the simulator has
+// become much slower at finding bugs.
 
 // detection records which check detected a mutant, and the effort that it took.
 type detection struct {
@@ -35,9 +44,7 @@ func (s *detection) String() string {
 	return fmt.Sprintf("seed %d, after %d seeds, %.1f s simulated and %d ms, by %q", s.Seed, s.Seeds, float64(s.SimulatedMS)/1000, s.WallMS, s.Check)
 }
 
-// kill is the result for one mutant. It counts as killed if an expected checker fails on a
-// seed that passes without the mutant. If an assertion fails first, the search is repeated
-// without assertions.
+// kill is the result of the attempt to kill one mutant, successful or not.
 type kill struct {
 	ID     string         `json:"id"`
 	Title  string         `json:"title"`
@@ -161,8 +168,9 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	return z.runDirected(stdout, mutants, root, dir, unmutated)
 }
 
-// runDirected runs each mutant with its own faults and settings. It fails if a mutant is not
-// killed, or if the mutants on average need far more seeds than their baselines (see slowdown).
+// runDirected runs each mutant with the faults and settings in its file. It fails if a mutant is not killed,
+// or if the mutants on average need far more seeds than their baselines. root is the module's root, dir is a
+// temporary directory, and unmutated is the path of a simulator binary without any mutant.
 func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, root, dir, unmutated string) error {
 	pace, err := zoo.Pace(filepath.Join(root, "sim", "zoo"))
 	if err != nil {
@@ -215,8 +223,8 @@ func seedBudget(baseline int) int {
 	return 20*baseline + 20
 }
 
-// slowdown averages the ratio of seeds needed to baseline over many mutants. A single
-// ratio means little: chance alone makes it 3 in one of 20 runs.
+// slowdown averages, over many mutants, the ratio of the seeds that a kill took to the baseline. One mutant's
+// ratio says little, because it reaches 3 by chance about once in 20 attempts.
 type slowdown struct {
 	mutants int
 	times   float64 // sum of the ratios
@@ -343,8 +351,8 @@ func (z *zooFlags) seek(m zoo.Mutant, root, dir string, maxSeeds int, k *kill) e
 			if z.save && times < 3 {
 				continue
 			}
-		// Another check failed. Go on, unless it is an assertion or panic that precedes any kill
-		// while assertions are still enabled.
+		// An unexpected check failed, so go on to the next seed. The exception is an assertion or panic
+		// before any kill, while assertions are enabled: then stop, so that hunt retries without them.
 		case k.By != nil || k.Deaf || !zoo.Inside(s.Check):
 			continue
 		}

@@ -10,11 +10,19 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// This file exports the simulated consumer. Every function forwards to sim/internal/client/member, whose
+// method names are more descriptive.
+//
+// A Member joins a group, reads and commits. To test the coordinator, it also misbehaves at random: it stalls
+// beyond its session timeout, crashes, leaves and returns. So one Member stands for a series of consumer
+// processes. Its methods let a scenario inspect it, or trigger such an event on purpose.
+
 // Member is a consumer in a group.
 type Member member.Member
 
-// NewMember starts a member. It sends JoinGroup and SyncGroup, which block, through slow, and
-// other requests through fast. It reports its assignments to judge, the ownership checker.
+// NewMember starts a member. It needs two sets of connections, which nothing else may use: slow is for
+// JoinGroup and SyncGroup, whose responses take long, and fast for all other requests. turns schedules its
+// actions. It reports its assignments to judge, the checker of partition ownership.
 func NewMember(k *kernel.Kernel, fast, slow *Cluster, turns *Turns, number int, cfg MemberConfig, judge *ownership.Judge) *Member {
 	return (*Member)(member.New(k, (*kafka.Cluster)(fast), (*kafka.Cluster)(slow), (*schedule.Turns)(turns), number, cfg.internal(), judge))
 }
@@ -52,7 +60,7 @@ func (m *Member) Back() { (*member.Member)(m).Revive() }
 // Restart restarts a static member, and reports whether it does.
 func (m *Member) Restart() bool { return (*member.Member)(m).Restart() }
 
-// Simplify removes the pattern from the subscription, and reports whether there was one.
+// Simplify removes the regular expression from the member's subscription, and reports whether there was one.
 func (m *Member) Simplify() bool { return (*member.Member)(m).DropPattern() }
 
 // Hush stops fetches and commits.
@@ -67,7 +75,7 @@ func (m *Member) ID() string { return (*member.Member)(m).ID() }
 // Coordinator returns the cached coordinator, or -1.
 func (m *Member) Coordinator() int { return (*member.Member)(m).Coordinator() }
 
-// Says returns the metadata that the member has sent, formatted by kafka.DescribeMetadata.
+// Says returns, as text, the metadata that the member has sent to the coordinator.
 func (m *Member) Says() string { return (*member.Member)(m).Metadata() }
 
 // Assignor returns the preferred assignor under KIP-848, or "".

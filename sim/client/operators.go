@@ -10,6 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
+// This file exports the simulated clients that administer the cluster. They forward to
+// sim/internal/client/ops, where Passer is called TopicChurn and Hasty is called VoterChurn.
+//
+// All of them work in the same way. A constructor starts the client on the simulation's event loop k, with
+// the connections c. The client then acts whenever turns, its schedule, lets it: the event loop calls Happen.
+// To end a client, call Retire and wait until Idle reports true.
+
 // Operator reassigns and adds partitions, elects leaders and changes voters.
 type Operator ops.Operator
 
@@ -30,10 +37,11 @@ func (o *Operator) Happen(what kernel.What, arg uint64) { (*ops.Operator)(o).Hap
 // OperatorConfig configures an Operator.
 type OperatorConfig ops.OperatorConfig
 
-// Passer creates, writes, reads and deletes a topic over and over under one name.
+// Passer repeatedly creates, writes, reads and deletes a topic of the same name. It checks that nothing of a
+// deleted topic shows in its successor.
 type Passer ops.TopicChurn
 
-// NewPasser starts a client that reports violations to wrong.
+// NewPasser starts a Passer. It calls wrong with a description of each violation that it finds.
 func NewPasser(k *kernel.Kernel, c *Cluster, turns *Turns, id history.Client, topics NewTopic, watch Watcher, cfg Config, wrong func(string)) *Passer {
 	return (*Passer)(ops.NewTopicChurn(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), id, kafka.NewTopic(topics), watch, cfg.internal(), wrong))
 }
@@ -47,11 +55,11 @@ func (p *Passer) Idle() bool { return (*ops.TopicChurn)(p).Idle() }
 // Happen implements kernel.Handler.
 func (p *Passer) Happen(what kernel.What, arg uint64) { (*ops.TopicChurn)(p).Happen(what, arg) }
 
-// Hasty changes the voters as operators do during an outage: through any node, without
+// Hasty changes the voters of the metadata quorum as operators do during an outage: through any node, without
 // waiting for responses, with early retries, and from stale information.
 type Hasty ops.VoterChurn
 
-// NewHasty starts a client whose longest pause is every.
+// NewHasty starts a Hasty. The argument every is its longest pause between two actions.
 func NewHasty(k *kernel.Kernel, c *Cluster, turns *Turns, every time.Duration) *Hasty {
 	return (*Hasty)(ops.NewVoterChurn(k, (*kafka.Cluster)(c), (*schedule.Turns)(turns), every))
 }

@@ -8,7 +8,16 @@ import (
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
-// Pipeline is an idempotent producer with several batches in flight.
+// This file exports two simulated producers. They forward to sim/internal/client/producer, where Gambler is
+// called Lossy. Their operations are not part of the history that is checked for linearizability. They report
+// their results to a Watcher instead, which checks them.
+//
+// A constructor starts the client on the simulation's event loop k, with the connections c. The client then
+// acts whenever turns, its schedule, lets it: the event loop calls Happen. To end a client, call Retire and
+// wait until Idle reports true.
+
+// Pipeline is an idempotent producer with several batches in flight. It retries forever, so every batch must
+// be stored exactly once and in order.
 type Pipeline producer.Pipeline
 
 // NewPipeline starts a producer to one partition.
@@ -25,7 +34,8 @@ func (p *Pipeline) Idle() bool { return (*producer.Pipeline)(p).Idle() }
 // Happen implements kernel.Handler.
 func (p *Pipeline) Happen(what kernel.What, arg uint64) { (*producer.Pipeline)(p).Happen(what, arg) }
 
-// Gambler writes and reads a topic that may lose acknowledged records.
+// Gambler writes and reads a topic that is allowed to lose acknowledged records, as in an unclean leader
+// election.
 type Gambler producer.Lossy
 
 // NewGambler starts a Gambler on the topic that lax describes.
@@ -39,13 +49,13 @@ func (g *Gambler) Retire() { (*producer.Lossy)(g).Retire() }
 // Idle reports whether no request is in flight.
 func (g *Gambler) Idle() bool { return (*producer.Lossy)(g).Idle() }
 
-// Insist makes the client use one partition, or all if index is negative.
+// Insist restricts the client to the partition with the given index. A negative index lifts the restriction.
 func (g *Gambler) Insist(index int32) { (*producer.Lossy)(g).Restrict(index) }
 
 // Happen implements kernel.Handler.
 func (g *Gambler) Happen(what kernel.What, arg uint64) { (*producer.Lossy)(g).Happen(what, arg) }
 
-// Elect requests an unclean election.
+// Elect requests an unclean leader election for the partition with the given index.
 func (g *Gambler) Elect(index int32) { (*producer.Lossy)(g).Elect(index) }
 
 // LaxTopic describes the topic of a Gambler.
