@@ -1,17 +1,20 @@
 package broker
 
+// This file connects the node to membership.Member (cluster.member), the state machine that registers the
+// broker, sends its heartbeats and tracks its lease. The lease is the time until which the controller will
+// not fence the broker. Every call of the member adds its effects to cluster.memberOut, and flush carries
+// them out.
+//
+// Two other components take part. cluster.office is the controller runtime, which runs this node's part of
+// the metadata quorum, and Node.table holds the local replicas.
+
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// membershipComponent runs the broker's registration, heartbeats and lease. It connects the state machine
-// cluster.member to the node. Calls to that collect their effects in cluster.memberOut, and flush carries
-// them out.
-//
-// The lease is the time until which the controller will not fence this broker. In this file, cluster.office
-// is the controller runtime, which runs the metadata quorum, and Node.table holds the local replicas.
+// membershipComponent passes the node's timers and responses to the member, and carries out its effects.
 type membershipComponent struct{ node *Node }
 
 func (mc membershipComponent) nextWake() clock.Instant { return mc.node.cluster.member.NextWake() }
@@ -59,9 +62,10 @@ func (mc membershipComponent) flush() bool {
 	if out.Joined {
 		n.joined()
 	}
-	// Released means that the controller has moved this broker's leaderships, or that the broker has
-	// stopped waiting for that. The node goes from leaving, in which it still serves, to stopping. It gives
-	// up the Raft leadership, if it has that, and completes the requests in flight.
+	// Released ends the first part of a controlled shutdown: the controller has moved this broker's
+	// leaderships away, or the broker has stopped waiting for that. Until now the node has kept serving (the
+	// phase leaving). Now it gives up the Raft leadership, if it has that, and completes the requests in
+	// flight (the phase stopping).
 	if out.Released && n.phase == leaving {
 		n.phase = stopping
 		c.office.Resign(n.env.Clock.Now(), &c.officeOut)

@@ -1,5 +1,14 @@
 package broker
 
+// This file connects the node to the controller runtime, cluster.office. That state machine runs the node's
+// part of the metadata quorum and, while the node is the Raft leader, the controller. Every call of it adds
+// its effects to cluster.officeOut, and flush carries them out.
+//
+// flush also passes new metadata and a new leader to the components that depend on them:
+//   - cluster.member, which keeps the broker's registration and lease.
+//   - cluster.forward, which forwards clients' requests to the controller.
+//   - cluster.pendingISRChanges, which tracks the AlterPartition requests of the local replicas (Node.table).
+
 import (
 	"errors"
 	"fmt"
@@ -14,8 +23,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// controllerComponent connects the node to cluster.office, the state machine that runs the metadata log
-// and, on its Raft leader, the controller.
+// controllerComponent passes the node's timers and responses to the controller runtime, and carries out its
+// effects.
 type controllerComponent struct{ node *Node }
 
 func (cc controllerComponent) nextWake() clock.Instant { return cc.node.cluster.office.NextWake() }
@@ -62,20 +71,21 @@ func (cc controllerComponent) flush() bool {
 		n.stop(out.Err)
 		return true
 	}
-	// A successor is a quorum that `pawl recover quorum` has created to replace this node's.
+	// Leave this quorum if `pawl recover quorum` has created another, its successor, to replace it.
 	if s := c.office.Outsiders().Successor(); s != nil {
 		n.leaveSupersededQuorum(s)
 		return true
 	}
 	log := c.office.Log()
-	// A fork means that this node's metadata log conflicts with that of another node.
-	if f := log.Quorum().Fork(); f != nil && c.partitionsOpen { // a node that has not served stays up, to report it
+	// A fork means that this node's metadata log conflicts with that of another node. A node that has opened
+	// its partitions must stop. One that is still starting has served nothing, so it stays up to report the
+	// fork.
+	if f := log.Quorum().Fork(); f != nil && c.partitionsOpen {
 		n.stop(fmt.Errorf("%s; %s", f.Cause(), f.NextStep()))
 		return true
 	}
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
-	// Update this broker's membership, which manages its registration and lease. It needs the wall clock,
-	// whether this node is the only voter (Lone), and the image.
+	// The member needs the wall clock, whether this node is the only voter (Lone), and the image.
 	c.member.ObserveWall(n.env.Clock.Wall(), now, &c.memberOut)
 	c.member.Lone(c.office.Lone(), now, &c.memberOut)
 	c.member.Image(log.Image(), log.Applied(), now, &c.memberOut)
@@ -95,8 +105,9 @@ func (cc controllerComponent) flush() bool {
 	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
 }
 
-// sendQuorum sends Raft messages. Consecutive messages to one node share a request. Each send is a
-// deferred call, so that it runs once its request is filled; the requests thus leave in reverse order.
+// sendQuorum sends Raft messages. Consecutive messages to one node share a request. A request is still being
+// filled after it is created, so its send is deferred to the end of the function. As a side effect, the
+// requests are sent in reverse order.
 func (n *Node) sendQuorum(messages []quorum.Message) {
 	var last *wire.QuorumMessages
 	for i, m := range messages {

@@ -1,5 +1,12 @@
 package broker
 
+// This file handles a node that starts with a corrupt or missing metadata log.
+//
+// The lost log held the node's Raft state, so the node cannot continue as the same member of the metadata
+// quorum. It takes a new directory id, joins as a new member, and copies the log from the other voters. Its
+// partition logs are unaffected, and it keeps them. A node that is the only voter has nothing to copy from,
+// so it stops and tells the operator what to do.
+
 import (
 	"errors"
 	"fmt"
@@ -13,9 +20,6 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// A node whose metadata log is corrupt or missing copies it from the other voters, as a new
-// member of the quorum that keeps its partition logs. The only voter cannot, and stops.
-
 // hasOtherVoters reports whether the node is configured to find a quorum elsewhere.
 func (c Config) hasOtherVoters() bool {
 	return c.Quorum.JoinOnly || slices.ContainsFunc(c.Controllers, func(p wire.Peer) bool { return p.ID != c.ID })
@@ -25,7 +29,7 @@ const soleVoterNextStep = "no other voter is configured: restore the data direct
 	"or, if the cluster has other nodes, start this one with --controllers naming them, after pawl recover quorum on one of them if none is a voter; " +
 	"or save the records with pawl dump --records and start with an empty directory"
 
-// adviseMetadataLoss adds the next step to an error about the quorum's journal.
+// adviseMetadataLoss adds advice for the operator if err says that the metadata log is corrupt.
 func adviseMetadataLoss(err error) error {
 	if errors.Is(err, storage.ErrCorruptQuorum) {
 		return fmt.Errorf("%w; %s", err, soleVoterNextStep)
@@ -33,9 +37,10 @@ func adviseMetadataLoss(err error) error {
 	return err
 }
 
-// checkMetadataLoss detects at startup that the metadata log is corrupt or missing, before anything is
-// written over it. topics has the topic of each recovered partition log. It returns an error, which
-// stops the node, if the node is the only voter (Lone) and so cannot copy the log from another.
+// checkMetadataLoss runs at startup, before anything is written over the metadata log. rec is what recovery
+// found on disk, and topics has the topic id of each partition log. It returns an error, which stops the
+// node, if the log is lost and the node is the only voter (office.Lone). Otherwise it only logs a loss, and
+// prepares the registration for it.
 func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
 	c := &n.cluster
 	// There are partition logs, but the metadata log has no topic, and no deletion that would explain them.
@@ -44,8 +49,9 @@ func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.Topic
 			"first check that log.dirs and metadata.log.dir name all of the node's directories, and that their disks are mounted; if the log is lost, %s",
 			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
-	// Recovery has moved a corrupt metadata log aside (QuorumDamage), or has found none in a directory that
-	// was in use. rec.Missing means that the whole directory was empty, as at the first start.
+	// QuorumDamage is set if recovery has found the metadata log corrupt, and has moved it aside. Otherwise
+	// rec.Quorum has its records. Having none is normal only if the whole directory was empty (rec.Missing),
+	// as at the first start.
 	if d := rec.QuorumDamage; d != nil {
 		n.log(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),

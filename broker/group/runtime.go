@@ -1,5 +1,9 @@
 package group
 
+// This file connects Shard to the coordinator runtime (package coordination), which loads a shard from its
+// partition's log, passes requests to it, appends its records and sends its responses. Each method of the
+// adapter calls the matching method of Shard, and converts the resulting Out to the runtime's Effects.
+
 import (
 	"math/rand/v2"
 
@@ -36,10 +40,10 @@ func (r *runtimeShard) Replay(e coordination.Entry) error {
 	if e.Txn != nil {
 		return r.groups.ReplayTransactional(e.Txn.ProducerID, e.Txn.Control, Record(e.Record))
 	}
-	// ReplayAt learns from the timestamps of loaded records when a consumer group became empty, which
-	// starts the retention of its offsets. Replay would count from the load instead. Offsets can therefore
-	// expire earlier with ReplayAt. Installing a release must not cause that by itself, so it needs a
-	// feature level.
+	// The retention of a consumer group's offsets starts when the group becomes empty. During a load,
+	// ReplayAt recovers that time from the records' timestamps, whereas Replay counts from the load. ReplayAt
+	// can therefore make offsets expire sooner. It waits for a feature level, so that merely installing a
+	// release deletes no offsets.
 	if s := r.groups; !s.loaded && s.image.FeatureLevel() >= metadata.LevelCleanup {
 		return s.ReplayAt(Record(e.Record), e.Timestamp)
 	}

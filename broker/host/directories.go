@@ -1,6 +1,13 @@
 package host
 
-// This file opens the data directories of a node that has several, and checks that they belong together.
+// This file opens the data directories of a node that has several. A directory's identity is its cluster id,
+// node id and directory id. It is stored in meta.properties and in a backup copy, and to format a directory
+// is to write it.
+//
+// There are two phases, so that a wrong log.dirs is rejected before anything has changed on disk:
+//  1. Read each identity (examine), and check that the directories belong together (sharedClusterID,
+//     checkMetadataLog, checkPresent).
+//  2. Lock the directories, and format those that are new (lockAndIdentify).
 
 import (
 	"cmp"
@@ -199,8 +206,9 @@ func missing(root string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// lockAndIdentify locks every usable directory, and then reads or writes its identity. Locking creates a
-// missing directory, so all exist before any is formatted (given an identity). Otherwise a crash could
+// lockAndIdentify locks every usable directory, and then reads or writes its identity.
+//
+// Locking creates a missing directory, so all of them exist before any is formatted. Otherwise a crash could
 // leave one formatted and another missing, which checkPresent would reject at the next start.
 func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, defaultClusterID string) (err error) {
 	for i, d := range dirs {
@@ -223,8 +231,9 @@ func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, default
 		if d.Failure != nil {
 			continue
 		}
-		// identify and renewIfEmptied overwrite d.Identity. If they fail, the directory keeps the identity
-		// that examine read from disk.
+		// identify sets d.First if it has just formatted a new directory; that does not refer to the position
+		// in dirs. Only a directory that was in use can have been emptied. Both calls overwrite d.Identity,
+		// so after a failure it is reset to what examine read from disk.
 		stored := d.Identity
 		if err = d.identify(node, dirs[0].ClusterID, ""); err == nil && !d.First {
 			err = d.renewIfEmptied()
@@ -238,9 +247,9 @@ func lockAndIdentify(dirs []*Directory, node metadata.NodeID, clusterID, default
 	return nil
 }
 
-// renewIfEmptied gives a new id to a directory that has an identity but neither a checkpoint nor any data,
-// so that the controller treats its replicas as lost. Under the old id they would count as complete and
-// empty.
+// renewIfEmptied detects a directory whose contents were deleted: it still has an identity, but neither logs
+// nor the checkpoint file of the storage engine. It gives that directory a new id, so that the controller
+// treats its replicas as lost. Under the old id they would count as complete and empty.
 func (d *Directory) renewIfEmptied() error {
 	names, err := d.FS.List(".")
 	if err != nil || slices.Contains(names, "checkpoint") {

@@ -1,5 +1,17 @@
 package host
 
+// This file runs a node's disk jobs off the event loop. The loop collects the jobs of a batch of steps
+// (Submit), and then hands them to the workers all at once (flush). Each result returns to the loop as an
+// event (report).
+//
+// Every job has a job.Lane, which is its class of I/O, such as log writes or background work. Reads run in
+// any order on a shared pool of workers. Every other lane has one ordered queue and one worker per data
+// directory, so that a slow disk does not delay writes to the others.
+//
+// The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
+// one sync. A Flight is a commit group that has been written and awaits that sync. The worker writes the next
+// group in the meantime.
+
 import (
 	"slices"
 	"sync"
@@ -9,10 +21,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// ioQueues runs a node's disk jobs. Every job belongs to a job.Lane, which is a class of I/O such as log
-// writes or background work. Reads run in any order on a shared pool of workers. Each other lane has an
-// ordered queue and a goroutine per data directory, so that a slow disk does not delay writes to the
-// others.
+// ioQueues is the queues of all lanes, with their workers.
 type ioQueues struct {
 	host    *Host
 	dirs    []DirRunner
@@ -21,7 +30,8 @@ type ioQueues struct {
 	workers sync.WaitGroup
 }
 
-// orderedQueue is a job.Queue with its worker's lock.
+// orderedQueue is the queue of one lane of one data directory. job.Queue decides which of the jobs may run
+// next, and this type adds the locking.
 type orderedQueue struct {
 	dir       job.Dir
 	submitted []job.Job // in the current batch of steps; owned by the event loop
@@ -134,9 +144,8 @@ func (q *orderedQueue) take() []job.Job {
 	return nil
 }
 
-// runOrdered is the only worker of an ordered queue. It overlaps commit groups, which are writes that
-// share a sync: while one is being synced, it writes the next and reports the results that are known
-// before the sync. Groups finish in order.
+// runOrdered is the only worker of an ordered queue. It takes all queued jobs, and either begins a commit
+// group with the first of them, or runs them all to completion.
 func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 	defer s.host.recoverCrash("I/O queue")
 	lastDone := make(chan struct{}) // closed when the newest commit group has finished
@@ -149,16 +158,16 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 			f, rest = begin(jobs)
 		}
 		if f == nil {
-			// These jobs cannot overlap with a commit group, so they run only if none is in flight.
-			// Otherwise RunsAlone puts them back in the queue, which blocks until all groups have finished.
+			// These jobs may run only while no commit group is in flight. If one is, RunsAlone puts them back
+			// and returns false, and take blocks until all groups have finished.
 			alone := false
 			if q.update(func() { alone = q.queue.RunsAlone(jobs) }); alone {
 				s.run(q.dir, jobs)
 			}
 			continue
 		}
-		// Report the results that are known before the sync. Began counts the group against the queue's
-		// limits on groups in flight, and puts rest back in the queue.
+		// An early result tells the node that an append is readable, though not yet durable. Began counts the
+		// group against the queue's limits on groups in flight, and puts rest back in the queue.
 		s.report(q.dir, f.Early())
 		q.update(func() { q.queue.Began(f.Large(), rest) })
 		// Sync on another goroutine, so that this one can begin the next group. The syncs overlap, but each

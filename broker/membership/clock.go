@@ -1,7 +1,12 @@
 package membership
 
-// This file provides the cluster time, by which data expires, and guards it against jumps of the wall
-// clock.
+// This file provides the cluster time, by which data expires. A wall clock that is wrongly ahead would delete
+// data early, so there are two defenses:
+//  1. Each node guards its own clock (guardedClock). It detects a jump by comparing the wall clock with the
+//     monotonic clock. After a forward jump it keeps to the old, trusted time, until the new time has run
+//     steadily for a probation period.
+//  2. The cluster time is the median of the brokers' guarded clocks (ClusterTime), so one broker that is
+//     wrong for longer has no effect either.
 
 import (
 	"cmp"
@@ -41,9 +46,8 @@ func (r reading) predicts(later reading, driftPercent int) bool {
 	return max(diff, -diff) <= tolerance.Milliseconds()
 }
 
-// guardedClock is the node's wall clock, protected against forward jumps, which would expire data early.
-// It ignores such a jump until the clock has run steadily for a probation period. A backward jump takes
-// effect at once, and so does a jump back to the trusted time.
+// guardedClock is the node's wall clock, with forward jumps ignored during their probation. A backward jump
+// takes effect at once, and so does a jump back to the trusted time.
 type guardedClock struct {
 	// latest is the most recent reading, and jumpedAt the time of the last jump.
 	latest   reading

@@ -2,20 +2,18 @@
 // controller, sends heartbeats and tracks the lease during which the broker cannot have
 // been fenced.
 //
-// A heartbeat response proves that the broker was not fenced when it sent the request,
-// so the lease starts at that time. The controller does not fence a broker until the
-// last lease that it granted has expired, allowing for clock rates that differ by
-// MaxDrift. The response carries the committed offset of the metadata log. The lease is
-// valid only once the broker's image has reached that offset, because an earlier record
-// may have moved its leadership.
+// A heartbeat response proves that the broker was not fenced when it sent the request, so the lease starts at
+// that time. The controller does not fence a broker until the last lease that it granted has expired,
+// allowing for clock rates that differ by MaxDrift.
 //
-// A lease that expires before the image gets there is still of use: it covers the reads that arrived
-// before its end.
+// The response also carries the committed offset of the metadata log. A record below that offset may have
+// moved the broker's leadership, so the lease is valid only once the broker's image has reached it. Until
+// then it is called a grant. A grant that has expired by the time it becomes valid is still of use: it covers
+// the reads that arrived before its end.
 //
 // A node that is the only voter needs no lease, since nothing commits without it.
 //
-// Sources: KIP-631 (registration, heartbeats), KIP-841 (fencing); Gray and Cheriton,
-// Leases (1989).
+// Sources: KIP-631 (registration, heartbeats), KIP-841 (fencing); Gray and Cheriton, Leases (1989).
 package membership
 
 import (
@@ -117,7 +115,7 @@ const maxInFlight = 64
 type heartbeat struct {
 	seq            uint64
 	sentAt         clock.Instant
-	damageReported int // the value of Member.damageAcked once this heartbeat succeeds
+	damageReported int // how many damaged logs have been reported since recovery, up to this heartbeat
 }
 
 // grant is a lease from a heartbeat response. It becomes valid once the image has reached index, the
@@ -127,9 +125,17 @@ type grant struct {
 	until clock.Instant
 }
 
-// Member is a broker's registration, heartbeats and lease. It is a state machine: the node passes in
-// events, such as a new metadata image or a response, and carries out the effects that the methods add to
-// an Out. Setting sendAt and calling Wake is how a method sends a registration or heartbeat at once.
+// Member is a broker's registration, heartbeats and lease. It is a state machine: the node passes in events,
+// such as a new metadata image or a response, and carries out the effects that the methods add to an Out. A
+// member goes through these states:
+//  1. It waits for the recovery of the logs (Recovered) and for an active controller (Leader).
+//  2. It sends its registration. It has joined once that appears in the image (Image).
+//  3. It sends heartbeats. They renew the lease, and report the node's state, such as a full disk or damaged
+//     logs.
+//  4. In a controlled shutdown (Shutdown), it is released once the controller has moved its leaderships away,
+//     or after a timeout.
+//
+// Only Wake sends requests. A method that needs one sent at once sets sendAt to the present and calls Wake.
 type Member struct {
 	cfg        Config
 	soleVoter  bool
@@ -410,9 +416,11 @@ func (m *Member) Wake(now clock.Instant, out *Out) {
 		}
 	case m.joined && m.needsHeartbeat():
 		m.sendAt = now.Add(m.cfg.HeartbeatEvery)
-		// A node with a stalled disk skips its heartbeats, so that it gets fenced. The only voter skips
-		// them at maxInFlight, where other nodes forget the oldest: it sends them to itself, so they are
-		// never lost, but they queue up while its disk is full.
+		// A node with a stalled disk skips its heartbeats, so that it gets fenced.
+		//
+		// The only voter also skips them while maxInFlight are unanswered. It sends them to itself, so none
+		// is ever lost, and they would pile up without limit while its disk is full. Any other node keeps
+		// sending, and forgets the oldest.
 		if !m.stalled && (!m.soleVoter || len(m.heartbeats) < maxInFlight) {
 			m.sendHeartbeat(now, out)
 		}

@@ -12,17 +12,19 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Peers returns the nodes that self may call, with their addresses. There are three sources of an address:
-// the node's registration in the image, this node's configuration, and what the node has announced in its
-// own messages. The registration is preferred, with these exceptions.
+// Peers returns the nodes that self may call, with their addresses. An address has three possible sources:
+//   - registered: in the node's registration in the image.
+//   - configured: among the controllers that this node was started with (known.Configured).
+//   - announced: in the node's own messages to this one (known.Heard).
 //
-// A node that restarts at another address must be reachable before it can register. So the address that a
-// fenced node announces overrides its registration. Without a controller no node can be fenced and all may
-// have moved, so announced and configured addresses override all registrations.
+// The registered address is preferred. But a node that restarts at another address must be reachable before
+// it can register, so a fenced node's announced address overrides it. Without a controller no node can be
+// fenced and all may have moved, so announced and configured addresses then override all registrations.
 //
-// A data directory that was copied from another cluster has registrations that point at that cluster. So no
-// registration is used while self is not registered at its own address, and neither is one that the
-// controller has marked as stale.
+// Some registrations are not used at all. A data directory that was copied from another cluster has
+// registrations that point at that cluster, so none is used until self is registered at its own address. Also
+// ignored are those that the controller has marked as stale, and those that Electing has found to be
+// outdated.
 func Peers(image metadata.Image, known *Acquaintances, self metadata.NodeID, hasController bool) []wire.Peer {
 	var peers []wire.Peer
 	own, ok := image.Broker(self)
@@ -69,25 +71,24 @@ func find(peers []wire.Peer, node metadata.NodeID) (wire.Peer, bool) {
 	return peers[i], true
 }
 
-// Acquaintances holds the peer addresses that are known apart from the metadata log: those
-// that are configured, and those that nodes have announced.
+// Acquaintances holds the configured and the announced addresses of other nodes.
 //
-// A node's first change of address is accepted at once, and further changes only after a
-// hold-down time. An address that flaps means that two nodes share an id, and following both
-// would reconnect endlessly.
+// An announced address that keeps changing means that two nodes share an id, and following both would
+// reconnect endlessly. So a node's first change of address is accepted at once, but starts a hold-down time,
+// during which further changes are ignored.
 type Acquaintances struct {
 	Self       wire.Peer       // this node's own address, or zero if it has none
 	Configured []wire.Peer     // the controllers that this node was started with
 	Heard      []wire.Peer     // the announced addresses, one per node, oldest first
 	changes    []addressChange // the latest of each node that has changed its address, oldest first
-	// outdated has the epochs of the registrations whose nodes took part in an election from
-	// another address.
+	// outdated has, by node, the broker epoch of a registration whose address must not be used; see Electing.
 	outdated map[metadata.NodeID]metadata.BrokerEpoch
 }
 
-// Electing notes that the node registered as b has sent a Raft message from address while there
-// was no controller. That address overrides the registration after the election too, since the
-// new controller needs it to commit anything.
+// Electing notes that the node registered as b has sent a Raft message from address while there was no
+// controller. If that is not its registered address, the registration is marked as outdated. Otherwise Peers
+// would return to the old address as soon as a controller is elected, and that controller may need this
+// node's acknowledgement to commit anything, including the new registration.
 func (a *Acquaintances) Electing(b *metadata.Broker, address string) {
 	if peer, ok := parsePeer(b.Node, address); !ok || peer == registeredPeer(b) {
 		return

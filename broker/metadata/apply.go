@@ -1,5 +1,12 @@
 package metadata
 
+// This file applies metadata records to an image. Apply clones the image, and one method for each type of
+// record then validates the record and changes the clone.
+//
+// An image keeps a running hash of the records that its snapshot would have (Image.Hash). So every change
+// here also calls m.remove with the snapshot record of the old state, and m.add with that of the new state.
+// Those two methods change nothing but the hash. The function remove, in contrast, deletes from a tree.
+
 import (
 	"fmt"
 	"slices"
@@ -55,8 +62,7 @@ func cloneTree[T any](t *btree.BTreeG[T], less btree.LessFunc[T]) *btree.BTreeG[
 	return t.Clone()
 }
 
-// apply applies one record to m, which must be a clone that is not yet shared. The calls of m.add and
-// m.remove in this file only keep the image's Hash up to date.
+// apply applies one record to m, which must be a clone that is not yet shared.
 func (m *Image) apply(r Record) error {
 	switch r := r.(type) {
 	case *RegisterBroker:

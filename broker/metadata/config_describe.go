@@ -1,12 +1,18 @@
 package metadata
 
-// This file resolves the effective values of settings, with their sources and synonyms, for
-// DescribeConfigs.
+// This file resolves the effective values of settings, for DescribeConfigs.
+//
+// A broker setting can come from four sources. By precedence, they are: dynamic for this broker, dynamic for
+// all brokers, static, and the default. BrokerConfig.levels lists the first three. A topic or group setting
+// is either set on that resource (an override), or inherits the value of a broker setting.
+//
+// Several broker settings may be equivalent, such as log.retention.ms, log.retention.minutes and
+// log.retention.hours. As in Kafka, the synonyms of a setting are all the values that could apply to it, from
+// every source and under every equivalent name, in order of precedence.
 
 import "slices"
 
-// Describe returns the broker's settings, sorted by name. As in Kafka, the synonyms of a setting are all
-// the values that could apply to it, from every source and under every equivalent name, by precedence.
+// Describe returns the broker's settings, sorted by name. A Hidden setting is listed only if it is set.
 func (b BrokerConfig) Describe() []ConfigValue {
 	values := make([]ConfigValue, 0, len(alterableBrokerConfigs))
 	for _, d := range alterableBrokerConfigs {
@@ -72,8 +78,7 @@ func describeOverrides(table []*ConfigDef, overrides []Config, source ConfigSour
 
 // resolve returns the value of a topic or group setting, and its source. The value is the override if there
 // is one, which has the given source. Otherwise it is the first inherited broker setting that is set,
-// converted to this setting's unit, or else the default. b.levels lists the sources of broker settings by
-// precedence: dynamic for this broker, dynamic for all brokers, and static.
+// converted to this setting's unit, or else the default.
 func (d *ConfigDef) resolve(overrides []Config, source ConfigSource, b BrokerConfig) (string, ConfigSource) {
 	if value, ok := find(overrides, d.Name); ok {
 		return value, source

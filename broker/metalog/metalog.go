@@ -1,8 +1,14 @@
-// Package metalog applies the metadata log to the metadata image, takes
-// snapshots, and tracks the active controller's uncommitted proposals.
+// Package metalog is the layer between the Raft implementation (package quorum), which replicates opaque
+// entries, and the controller. It applies the committed entries to the metadata image, takes snapshots, and
+// tracks the active controller's proposals until they commit.
 //
-// The controller decides on Scratch, the image with its proposals applied. A
-// caller that waits for a commit passes a Promise, which is completed exactly once.
+// It keeps two images. Image has the committed metadata. Scratch also has the uncommitted proposals. The
+// controller bases its decisions on Scratch, so that it need not wait for one to commit before it makes the
+// next.
+//
+// A caller that proposes records or starts a linearizable read passes a Promise, which is an id of its own
+// choice. The id later appears exactly once in an Out: in Kept after a success, or in Broken after a failure.
+// The quorum has its own ids for the same operations, called tickets.
 //
 // Source: KIP-500, KIP-630 (snapshots), KIP-631.
 package metalog
@@ -164,9 +170,9 @@ func (l *Log) RemoveVoter(node metadata.NodeID, out *Out) error {
 	return l.trackChange(ticket, err, out)
 }
 
-// Forget proposes to remove a node from the quorum, and reports whether it is already gone.
-// Until then the caller must retry: the node may be a voter or still active, another change
-// may be in progress, or an earlier incarnation may remain.
+// Forget works toward removing a node from the quorum, and reports whether it is gone. The caller must repeat
+// the call until then. One call may not suffice because the node is a voter or still active, because another
+// membership change is in progress, or because an earlier incarnation of the node is still a member.
 func (l *Log) Forget(node metadata.NodeID, out *Out) bool {
 	ticket, err := l.quorum.Forget(quorum.NodeID(node), &l.out)
 	return errors.Is(l.trackChange(ticket, err, out), quorum.ErrNoMember)
@@ -197,9 +203,9 @@ func (l *Log) Saved(out *Out) {
 // SaveFailed reports that the outstanding save failed for lack of space.
 func (l *Log) SaveFailed(now clock.Instant) { l.quorum.SaveFailed(now) }
 
-// Propose proposes each batch as one entry, in order, and completes p with the last. Without
-// records, p waits for the earlier proposals, because the decision may depend on them. Only
-// the active controller may propose.
+// Propose proposes each batch as one entry, in order, and completes p when the last has committed. If there
+// are no records, p still waits for the earlier proposals, because the caller's decision was based on
+// Scratch, which includes them. Only the active controller may propose.
 func (l *Log) Propose(batches [][]metadata.Record, p Promise, out *Out) {
 	assert.That(l.Leading(), "metalog: proposal by a node that does not lead")
 	proposed := false

@@ -9,6 +9,15 @@
 // The API table (package api) lists the main permission of each API. If that is a cluster
 // permission, the API needs no code here. Any other API that is not public is denied until it
 // has a rule: a function that authorizes its requests.
+//
+// A rule receives a *check, conventionally named c, and is written with these helpers:
+//   - c.topic, c.topicID, c.cluster and c.authorize test one permission, and return an error if it is denied.
+//     c.tableACL does the same for the API's main permission, c.acl. None of them rejects the request.
+//   - c.require rejects the whole request if it is given an error, and otherwise returns true. c.respond
+//     answers the request without its handler.
+//   - narrow removes the denied entries from a list of the request, and adds their errors to the response.
+//     split only divides the list, for a rule that reports the errors itself.
+//   - edit registers a function that changes the response, after the handler has produced it.
 package apiauth
 
 import (

@@ -25,6 +25,8 @@ const (
 	offsetTopicIDVersion  = 10
 )
 
+// offsetCommit needs READ on each topic. The offsets of the permitted topics are committed even if others are
+// denied.
 func offsetCommit(c *check, req *kmsg.OffsetCommitRequest) {
 	if !c.require(c.tableACL(req.Group)) {
 		return
@@ -59,8 +61,10 @@ func offsetDelete(c *check, req *kmsg.OffsetDeleteRequest) {
 	})
 }
 
-// offsetFetch authorizes groups in the request, but topics only in the response, which is safe because the
-// request changes nothing. A denied topic gets an error if the request names it, and is omitted otherwise.
+// offsetFetch authorizes the groups in the request, but the topics in the response, because a request for all
+// of a group's offsets names no topics. Letting the handler read denied offsets is safe, since it changes
+// nothing. A denied topic gets an error if the request names it. Otherwise it is omitted, so that the client
+// does not learn its name.
 func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 	if req.Version < batchedOffsetsVersion {
 		if c.require(c.tableACL(req.Group)) {
@@ -80,7 +84,8 @@ func offsetFetch(c *check, req *kmsg.OffsetFetchRequest) {
 		}
 		return groupTopic{group: group, topic: topic}
 	}
-	// named has the topics that the request lists for each group, by id or by name as the version requires.
+	// From here on the request can have several groups. named is the set of topics that it lists for each
+	// group, by id or by name as the version requires.
 	named, image := map[groupTopic]bool{}, c.image
 	for _, g := range req.Groups {
 		for _, t := range g.Topics {

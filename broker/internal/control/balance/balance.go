@@ -1,14 +1,19 @@
 // Package balance plans replica placement. The same input always gives the same plan.
 //
-// A plan is built in four steps, none of which undoes an earlier one:
+// A plan is built in four phases, none of which undoes an earlier one:
 //
 //  1. Required changes: drain nodes, change replication factors, spread over racks.
 //  2. Even out the number of replicas per node.
 //  3. Even out bytes by swapping replicas.
 //  4. Even out preferred leaders, which copies no data.
 //
-// Redirecting a replica that is copied anyway costs nothing, so steps 2 and 3 try that
-// before they copy another.
+// The planner works on a model of the cluster, and tries to copy little data. A copy is a planned replica on
+// a node that did not have one before the plan. The cost of a move is the number of copies that it adds.
+// Sending a planned copy to another node costs nothing, so phases 2 and 3 try such moves first.
+//
+// Each phase consists of stages. A stage is a function that does a small amount of work, such as one move,
+// and is called until it returns false. Work is counted in steps, one for each replica or node that is
+// examined. The count lets the caller pause the planner, and ends a balancing stage that takes too long.
 package balance
 
 import (

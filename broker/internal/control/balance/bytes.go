@@ -1,7 +1,13 @@
 package balance
 
-// This file is step 3 of a plan, which evens out the bytes per node. The cost of a swap is the number of
-// replica copies that it adds to the plan.
+// This file is phase 3 of a plan, which evens out the bytes per node. It does so by swaps: a heavy node gives
+// a large replica to a light node, and takes a smaller one in return. That preserves the replica counts,
+// which phase 2 has evened out.
+//
+// The gap of two nodes is the difference of their bytes. tryNext searches for a pair of nodes whose gap
+// exceeds a tolerance, and swap chooses the two replicas that narrow it most. Each of the two moves has a
+// cost of -1, 0 or 1 copies (partition.cost), and the cost of the swap is their sum. Cheap swaps are tried
+// first.
 
 import (
 	"cmp"
@@ -18,9 +24,8 @@ const (
 	freeTolerancePercent = 2
 )
 
-// evenBytes returns a stage (a function that the planner calls until it returns false) that swaps large
-// replicas for small ones, which leaves the replica counts unchanged. Unless mayCopy is set, it makes only
-// swaps that add no copy to the plan.
+// evenBytes returns the stage that makes the swaps. Unless mayCopy is set, it makes only those that add no
+// copy to the plan.
 func (c *cluster) evenBytes(mayCopy bool) stage {
 	var total, replicas int64
 	for _, n := range c.eligible {
@@ -40,9 +45,9 @@ func (c *cluster) evenBytes(mayCopy bool) stage {
 	return s.tryNext
 }
 
-// swapper exchanges replicas between nodes that differ by more than tolerance bytes. It pairs each node,
-// heaviest first, with the lighter nodes, lightest first. It tries all pairs at one cost before it allows
-// the next higher cost, and starts over from minCost after every swap.
+// swapper is the state of the search for swaps. A round of the search pairs each node, heaviest first, with
+// the lighter nodes, lightest first, and allows swaps up to one cost. If a round finds no swap, the next
+// allows a higher cost. After every swap the search starts over from minCost.
 type swapper struct {
 	*cluster
 	tolerance        int64
@@ -88,7 +93,9 @@ const sortSteps = 8
 // maxCost. It reports false if no pair narrows the gap enough.
 func (s *swapper) swap(heavy, light *node, maxCost int) bool {
 	s.spent += sortSteps * (heavy.replicas + light.replicas)
-	var byCost [3][]*partition // the light node's movable replicas; the index is the cost (-1 to 1) plus 1
+	// List the replicas that the light node could give in return, by cost and then by size. byCost[0] has
+	// those whose move costs -1, byCost[1] those that cost 0, and byCost[2] those that cost 1.
+	var byCost [3][]*partition
 	for p := range s.scan(light) {
 		if i := p.cost(light, heavy) + 1; p.canMove(light, heavy) {
 			byCost[i] = append(byCost[i], p)
@@ -102,12 +109,12 @@ func (s *swapper) swap(heavy, light *node, maxCost int) bool {
 	// little, it must exceed a tenth of the gap or half a mean replica, whichever is less.
 	bestGain := min(gap/10, s.meanReplica/2)
 	var large, small *partition
+	// For each replica p that the heavy node could give, find its best partner q on the light node.
 	for p := range s.scan(heavy) {
 		if !p.canMove(heavy, light) {
 			continue
 		}
-		// The partner may cost at most maxCost minus the cost of moving p. Add 1 for the index of that cost
-		// in byCost, and 1 for the exclusive bound.
+		// Search only the lists whose cost, added to that of moving p, is at most maxCost.
 		for _, list := range byCost[:min(maxCost-p.cost(heavy, light)+2, len(byCost))] {
 			// The ideal partner is smaller than p by half the gap. Try the two replicas nearest to that
 			// size.

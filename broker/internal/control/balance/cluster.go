@@ -1,5 +1,9 @@
 package balance
 
+// This file is the model that the stages of a plan work on. It starts as the current placement. The stages
+// change it through partition.add, remove and move, which keep the totals of the nodes up to date. Its final
+// state is the plan.
+
 import (
 	"fmt"
 	"iter"
@@ -25,7 +29,7 @@ type node struct {
 	leaders  int // the partitions whose preferred leader it is
 	bytes    int64
 	byTopic  []int32      // replica counts, by partition.topic
-	held     []*partition // every partition that it has or had
+	held     []*partition // every partition that it has or had; scan skips those that have left
 	cursor   int          // where the next scan of held begins
 }
 
@@ -34,8 +38,8 @@ type partition struct {
 	*Partition
 	topic    int     // the topic's number, from intern
 	original []*node // the replicas before the plan
-	replicas []*node
-	pinned   bool // it is not moved for balance
+	replicas []*node // the replicas under the plan so far
+	pinned   bool    // it is not moved for balance, because it is offline or on a down or draining node
 }
 
 func newCluster(nodes []Node, partitions []Partition) *cluster {
@@ -130,13 +134,15 @@ func (p *partition) inRack(n *node) (count int) {
 	return count
 }
 
-// canMove reports whether the node to lacks a replica and has space for one, and whether the move keeps the
-// racks at least as evenly used: it stays within a rack, or goes to one with fewer of p's replicas.
+// canMove reports whether p's replica may move between two nodes. The destination must have space, and no
+// replica of p yet. The move must not crowd p into fewer racks: it either stays within a rack, or goes to a
+// rack with fewer of p's replicas.
 func (p *partition) canMove(from, to *node) bool {
 	return !p.on(to) && p.fits(to) && (from.rack == to.rack || p.inRack(to) < p.inRack(from))
 }
 
-// chooseLeader fixes the order of the replicas, and counts the first as its node's preferred leadership.
+// chooseLeader puts the replicas in order. The first is the preferred leader, and is counted in its node's
+// total.
 func (p *partition) chooseLeader() {
 	p.restoreOrder()
 	p.replicas[0].leaders++

@@ -1,14 +1,20 @@
 package balance
 
-// This file is steps 2 and 4 of a plan, which even out the replicas and the preferred leaders per node.
+// This file is phases 2 and 4 of a plan, which even out the replicas and the preferred leaders per node. Both
+// use one algorithm, level, on a different count. A unit is one of the things counted: a replica or a
+// preferred leadership.
+//
+// level repeatedly moves a unit to a node that has at least two fewer than its source; between nodes that
+// differ by one, a move would only exchange their counts. It first tries a direct move. That may be
+// impossible, for example if the emptier node already has every partition of the fuller one. It then looks
+// for a chain of moves through other nodes, each of which gains one unit and loses another.
 
 import (
 	"cmp"
 	"slices"
 )
 
-// count is a per-node quantity to even out: the number of replicas or of preferred leaders. A unit is
-// one replica or one leadership.
+// count is a per-node quantity to even out. It is implemented by replicaCount and leaderCount.
 type count interface {
 	// of returns the number of units that a node has.
 	of(n *node) int
@@ -18,10 +24,8 @@ type count interface {
 	move(p *partition, from, to *node)
 }
 
-// level returns a stage (a function that the planner calls until it returns false) that moves one unit per
-// call. It ends when no node can pass a unit to a node that has at least two fewer, directly or through
-// other nodes, or when it has used up its steps (c.limit). A move between nodes that differ by one would
-// only exchange their counts.
+// level returns the stage that evens out k, one unit per call. The stage ends when no move helps, or when it
+// has used up its steps (c.limit).
 func (c *cluster) level(k count) stage {
 	nodes, blocked := slices.Clone(c.eligible), map[[2]*node]bool{}
 	return func() bool {
@@ -52,10 +56,10 @@ func moveDirectly(k count, nodes []*node, blocked map[[2]*node]bool) bool {
 	return false
 }
 
-// moveAlongPath moves one unit from a full node to an emptier one through intermediate nodes, each of which
-// gains and loses one, and reports whether it did. nodes are in descending order. It finds the shortest
-// such path by breadth-first search. A node that an earlier, failed search has visited is not searched
-// again.
+// moveAlongPath moves one unit through a chain of nodes, and reports whether it did. nodes are in descending
+// order. Starting at the fullest node, it searches breadth-first for a node with at least two units fewer. If
+// there is none, it tries the next source. It skips the nodes that an earlier search has visited, since
+// nothing that they lead to was empty enough even for a fuller source.
 func moveAlongPath(k count, nodes []*node) bool {
 	// previous maps each visited node to its predecessor on the path, and a source to itself.
 	previous := map[*node]*node{}

@@ -6,8 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// maxSteps bounds the replicas that each balancing stage examines. A plan that reaches it
-// is valid but less even.
+// maxSteps bounds the steps of each balancing stage. A plan that reaches it is valid but less even.
 const maxSteps = 4_000_000
 
 // Planner computes the same result as Plan, in increments of bounded work, for a caller that must not
@@ -34,12 +33,16 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 			p.stages = append(p.stages, begin)
 		}
 	}
-	// The stages follow the four steps in the package comment. A stage is constructed only when it begins,
-	// because it starts from the placement that the earlier ones have left.
+	// add appends a stage if its first argument is true. It takes a constructor, because a stage must start
+	// from the placement that the earlier ones have left. By the phases of the package comment, the stages
+	// are:
+	//  1. resizeAll and pinOrSpread.
+	//  2. level of replicaCount, twice.
+	//  3. evenBytes, twice.
+	//  4. chooseLeader, which orders each partition's replicas, and then level of leaderCount, twice.
 	//
-	// Step 1 is the first two stages. Steps 2 to 4 each run first with the argument false, which only
-	// adjusts moves that happen anyway, and then, if opts.Even is set, with true, which also adds moves.
-	// Before step 4, chooseLeader fixes the order of each partition's replicas.
+	// Where a stage appears twice, the first run (false) only adjusts changes that the plan makes anyway. The
+	// second (true) makes further changes for the sake of balance, and so needs opts.Even.
 	add(true, func() stage { return c.resizeAll(opts) })
 	add(true, func() stage { return c.each(c.partitions, func(p *partition) { c.pinOrSpread(p, opts) }) })
 	add(true, func() stage { return c.level(replicaCount{c, false}) })
@@ -52,8 +55,7 @@ func NewPlanner(nodes []Node, partitions []Partition, opts Options) *Planner {
 	return p
 }
 
-// Run continues the plan until it has examined about the given number of replicas, and
-// reports whether the plan is finished.
+// Run continues the plan for about the given number of steps, and reports whether the plan is finished.
 func (p *Planner) Run(steps int) (done bool) {
 	c := p.cluster
 	for began := c.spent; c.err == nil && (p.current != nil || len(p.stages) > 0); {

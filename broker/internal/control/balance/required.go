@@ -1,6 +1,10 @@
 package balance
 
-// This file is step 1 of a plan: draining nodes, changing replication factors and spreading over racks.
+// This file is phase 1 of a plan: draining nodes, changing replication factors and spreading over racks.
+//
+// A choice among nodes is written as cmp.Or of its criteria, most important first. Those use the order of the
+// States (Eligible, Cordoned, Down, Draining), p.inRack(n), which counts p's replicas in n's rack, and rank,
+// which turns true into 1 and false into 0.
 
 import (
 	"cmp"

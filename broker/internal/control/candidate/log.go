@@ -45,9 +45,10 @@ func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 	case l.End < other.Start || other.End < l.Start: // disjoint logs: all below a log start was committed
 		return l.End < other.Start
 	case l.LastEpoch != other.LastEpoch && l.LastEpoch != record.NoEpoch && other.LastEpoch != record.NoEpoch:
-		// The log with the later epoch wins, unless that epoch overlaps offsets that the other log has
-		// committed. That happens if the later epoch's leader failed, and its successor committed the
-		// earlier records without appending any.
+		// The log with the later epoch normally wins. The exception is a log whose last records were written
+		// by a leader that failed before replicating them. The next leader may then have committed older
+		// records at the same offsets without appending any, so that the valid log ends in the earlier epoch.
+		// supersedes detects that case.
 		if l.LastEpoch > other.LastEpoch {
 			return other.supersedes(l, unclean)
 		}
@@ -58,8 +59,10 @@ func (l Log) behind(other Log, unclean record.LeaderEpoch) bool {
 	return l.Start < other.Start
 }
 
-// supersedes reports whether l has committed records at offsets where later, a log with a higher last
-// epoch, has records of that epoch. Records from before the last unclean election do not count.
+// supersedes reports whether l is the valid log although later ends in a higher leader epoch. That is so if l
+// has committed records at offsets where later has records of its last epoch, which therefore were never
+// committed. It does not apply if l ends before the last unclean election, since that election may have
+// discarded committed records.
 func (l Log) supersedes(later Log, unclean record.LeaderEpoch) bool {
 	return l.HighWatermark > later.LastEpochStart && l.LastEpoch >= unclean
 }

@@ -1,6 +1,14 @@
 package coordination
 
-// This file loads a shard by replaying the log of its partition.
+// This file loads a shard by replaying the log of its partition. A load repeats these steps, with its
+// position in partition.load:
+//  1. read asks the node for the next region, which is a range of committed bytes in a segment file.
+//  2. ReadDone receives the region, and starts a job that decodes it off the event loop.
+//  3. LoadDone receives the records, and replays them on the shard.
+//  4. continueLoad returns to the first step, or starts the shard if the whole log is committed and replayed.
+//
+// rt.track gives each request a sequence number. rt.untrack maps the number in a result back to the
+// partition, or to nil if that has been unloaded in the meantime.
 
 import (
 	"log/slog"
@@ -18,14 +26,13 @@ import (
 // did.
 const maxBatchBytes = 1<<31 - 1
 
-// loadState is the progress of a load, which alternates between a Read that locates a region of the log (a
-// range of bytes in a segment file) and a job.Load that decodes it off the event loop.
+// loadState is the progress of a load.
 type loadState struct {
 	next           record.Offset      // the first offset not yet replayed
 	committed, end record.Offset      // the high watermark and the log end offset at the last Read
 	compaction     storage.Compaction // how far the log was compacted when the load began
 	retryAt        clock.Instant      // when to issue the next Read, or clock.Never
-	delay          time.Duration      // the backoff before this load; 0 once an append has committed
+	delay          time.Duration      // the pause that preceded this load, which the next reload doubles
 }
 
 // Read asks for the committed region of a local partition that begins with From.
@@ -91,8 +98,9 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 	case err != nil:
 		rt.readLater(p, at)
 	case l.next > res.Start && l.compaction.MissesTombstones(res.Compaction, l.next):
-		// Compaction may have removed tombstones of keys that are already replayed, and the shard would
-		// keep those keys. Start again: lead replaces p with a partition that has an empty shard.
+		// The log was compacted during the load, and tombstones that are not replayed yet may be gone. The
+		// shard would then keep deleted keys, so start again: lead replaces p with a partition that has an
+		// empty shard.
 		assert.Reached("coordinator: load overtaken by compaction")
 		rt.read(rt.lead(p.index, p.epoch), out)
 	case res.Region.Len > 0:
@@ -100,8 +108,8 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 		if l.next <= res.Start {
 			l.compaction = res.Compaction
 		}
-		// The job's ticket is the sequence number that LoadDone receives. Markers makes the job return
-		// transaction markers as well.
+		// MaxBytes limits the decompressed size of a batch. Markers makes the job return transaction markers
+		// as well as records.
 		out.Loads = append(out.Loads, job.Load{Ticket: job.Ticket(rt.track(p)), Region: res.Region, From: l.next, MaxBytes: maxBatchBytes, Markers: true})
 	default:
 		rt.continueLoad(p, false, at, out)
@@ -109,8 +117,8 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 }
 
 // LoadDone takes the result of a job.Load, replays its records on the shard, and continues the load. After
-// any error the load is retried. storage.ErrGone is transient, but the caller must also report any other
-// error to the replica that owns the log.
+// any error the load is retried. That is enough for storage.ErrGone, which means that the region no
+// longer exists. The caller must also report any other error to the replica that owns the log.
 func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	p := rt.untrack(seq)
 	if p == nil {

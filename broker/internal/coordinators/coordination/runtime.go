@@ -13,6 +13,10 @@
 //     requests get NOT_COORDINATOR, and the log is loaded again. Nothing is rolled back.
 //   - A response that waits longer than Config.Timeout for a write becomes
 //     COORDINATOR_NOT_AVAILABLE. The write may still commit.
+//
+// The runtime does no I/O. It asks its node for reads, appends and calls through an Out, and each result
+// returns with the sequence number of its request. A shard, in turn, describes the result of an operation in
+// an Effects, which Runtime.apply carries out.
 package coordination
 
 import (

@@ -1,7 +1,15 @@
 package coordination
 
-// This file appends the writes of shards, and holds back responses until the writes have committed and
-// this node is known to be the leader.
+// This file appends the writes of shards, and decides when their responses may be sent. A response must meet
+// two conditions:
+//  1. The shard's writes so far have committed, since the response may reflect them. Until then it waits in
+//     the newest pendingWrite.
+//  2. There is proof that this node was still the leader when the shard produced the response. Otherwise
+//     another coordinator may have newer state. Until then it waits in partition.held.
+//
+// There are three kinds of proof: the broker's lease (Lease), an explicit check by the node (Confirmed), and
+// the commit of a write from the same event or a later one (append). An earlier write proves nothing, since
+// it may have been replicated before another leader was elected.
 
 import (
 	"slices"
@@ -25,31 +33,27 @@ type pendingWrite struct {
 	seq       uint64
 	deadline  clock.Instant
 	timedOut  bool // the deadline has passed; responses that would wait for this write fail at once
-	done      bool // committed, but an earlier write has no result yet
+	done      bool // the append has committed; its responses still wait for any earlier write
 	replies   []wire.Reply
-	committed Operation   // Write.Committed, or nil
+	committed Operation   // the shard's callback, Write.Committed, or nil
 	result    func(error) // the callback of AppendMarker, or nil
 }
 
-// heldReply is a response that waits for a lease or a confirmation of leadership.
+// heldReply is a response that waits for proof of leadership.
 type heldReply struct {
 	reply    wire.Reply
 	decided  clock.Instant // when the shard produced the response
 	deadline clock.Instant
 }
 
-// apply carries out the effects of the operation that has just run on p's shard.
+// apply carries out rt.fx, the effects of the operation that has just run on p's shard.
 func (rt *Runtime) apply(p *partition, at Moment, out *Out) {
 	rt.applySince(p.end, p, at, out)
 	rt.schedule(p)
 }
 
-// applySince is apply for an event that began when the log end offset was end. One event may run several
-// operations, through Effects.Then.
-//
-// A response may be sent only with proof that this node was still the leader. The broker's lease is such a
-// proof, and so is the commit of a write from the same event or a later one. An earlier write proves
-// nothing, since it may have been replicated before another leader was elected.
+// applySince does the work of apply. One event may run several operations, through Effects.Then. end is the
+// log end offset before the first of them, so p.end > end means that the event has written.
 func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *Out) {
 	fx := rt.fx
 	rt.fx = Effects{}
@@ -61,8 +65,8 @@ func (rt *Runtime) applySince(end record.Offset, p *partition, at Moment, out *O
 		rt.call(c, p, out)
 	}
 	for _, r := range fx.Replies {
-		// If the lease is valid or this event has written, it is enough to wait for the writes. Otherwise
-		// hold the response, and ask the node to confirm its leadership.
+		// A valid lease is proof of leadership, and so is the commit of this event's own write. Without
+		// either, hold the response and ask the node to check that it is still the leader.
 		if at.Now < rt.lease || p.end > end {
 			p.replyAfterWrites(r, out)
 		} else {
@@ -173,8 +177,9 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 	}
 }
 
-// Failed reports that a Read or an Append failed, whichever seq belongs to. An active partition has only
-// appends in flight, and one that is loading has none.
+// Failed takes the error of a Read or an Append, for a caller that knows only the sequence number. The state
+// of the partition tells which it was: an active partition has only appends in flight, and one that is
+// loading has none.
 func (rt *Runtime) Failed(seq uint64, err error, at Moment, out *Out) {
 	if p := rt.inFlight[seq]; p != nil && p.active {
 		rt.AppendDone(seq, err, at, out)

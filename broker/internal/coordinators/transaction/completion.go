@@ -1,5 +1,16 @@
 package transaction
 
+// This file ends a transaction:
+//  1. prepare writes the Prepare record, which decides between commit and abort.
+//  2. Once that record has committed, start and send ask the leader of each of the transaction's partitions
+//     to write a marker.
+//  3. sent takes the responses. A failed marker is sent again after a backoff (wake), or when its partition
+//     has a new leader.
+//  4. When every partition has its marker, finishIfWritten writes the Complete record, and resumes the
+//     requests that have waited for the transactional id.
+//
+// A coordinator that loads a Prepare record from the log continues at the second step.
+
 import (
 	"errors"
 	"log/slog"
@@ -18,9 +29,9 @@ import (
 )
 
 const (
-	// maxMarkerWait is how long after a Prepare record requests wait for the markers
-	// instead of getting CONCURRENT_TRANSACTIONS. Responses on a connection are ordered,
-	// so a stuck transaction must not hold them for longer.
+	// maxMarkerWait is the time after a Prepare record during which requests wait for the markers. After it
+	// they get CONCURRENT_TRANSACTIONS. It is short because responses on a connection are ordered, so a
+	// waiting request delays all those behind it.
 	maxMarkerWait = 500 * time.Millisecond
 
 	minMarkerBackoff = 5 * time.Millisecond
@@ -48,10 +59,9 @@ type completion struct {
 	waitUntil clock.Instant
 }
 
-// prepare writes the Prepare record that decides the outcome of a transaction. The markers are sent once it
-// has committed. outcome is prepareCommit or prepareAbort, and version is the transaction version. From
-// version 2 (the constant Version) on, prepare also bumps the producer epoch. It returns the producer that
-// owns the transactional id afterwards.
+// prepare writes the Prepare record, and creates the completion that starts when the record has committed.
+// outcome is prepareCommit or prepareAbort. In transaction version 2, prepare also bumps the producer epoch.
+// It returns the producer that owns the transactional id after the completion.
 func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at moment, fx *effects) (Producer, error) {
 	if version >= Version {
 		next, err := s.successor(st.current)
@@ -127,8 +137,9 @@ func (c *completion) send(at moment, fx *effects) {
 	c.finishIfWritten(at, fx)
 }
 
-// sent takes the results of the call that sent the markers of partitions to the broker to. It retries every
-// failure, even one that says that this coordinator is fenced, because the runtime then unloads the shard.
+// sent takes the results of one call of send, which went to the broker named by to. It retries even a failure
+// that says that this coordinator is fenced. Those retries end when the runtime learns of the new coordinator
+// and unloads the shard.
 func (c *completion) sent(to metadata.NodeID, partitions []Partition, results results, at moment, fx *effects) {
 	if c.shard.completions[c.id] != c {
 		return // the completion has finished, through a call to a newer leader

@@ -5,6 +5,17 @@
 //
 // The package also has the two parts that run beside partition leaders: Verifier and
 // MarkerWriter. DESIGN.md describes the protocol and the differences from Kafka.
+//
+// The package uses these terms:
+//   - A producer is a producer id with an epoch. One producer at a time owns a transactional id.
+//   - The transaction version is either 2 (the constant Version, KIP-890), in which ending a transaction
+//     bumps the producer's epoch, or that of the classic protocol (classicVersion).
+//   - A completion is the work between an id's Prepare and Complete records: writing the markers.
+//   - The settled state of an id is the state that it will have after its completion, if it has one. The
+//     outcome is decided by then, so requests are validated against that state.
+//   - An id is busy during its completion, and checkWritable then returns a busyError. A request that fails
+//     with it is not answered at once, but handled again once the markers are written. If that takes too
+//     long, it gets CONCURRENT_TRANSACTIONS.
 package transaction
 
 import (

@@ -1,6 +1,13 @@
 package transaction
 
-// This file aborts transactions that have timed out, and expires idle transactional ids.
+// This file has the shard's two timed scans.
+//
+// abortTimedOut aborts the transactions that have exceeded their timeout. s.deadlines has the deadline of
+// each ongoing transaction. The scan reads that whole map, so after each scan there is a pause, which ends at
+// s.quietUntil. The next scan is due at s.deadlinesAt, which is the earliest deadline or the end of the
+// pause, whichever is later.
+//
+// expireIDs deletes the transactional ids that have been idle for too long. It is next due at s.expiryAt.
 
 import (
 	"log/slog"
@@ -25,8 +32,8 @@ const (
 	tombstoneBatchBytes = 256 << 10
 )
 
-// setDeadline starts the timeout of an ongoing transaction, and schedules a scan for it (deadlinesAt), no
-// earlier than scans are allowed (quietUntil). The timeout runs on the monotonic clock.
+// setDeadline starts the timeout of an ongoing transaction, on the monotonic clock, and schedules a scan for
+// it.
 func (s *shard) setDeadline(id string, st state, at moment) {
 	left := int64(st.timeoutMillis)
 	// A transaction that was loaded from the log has used up part of its timeout. Only the wall clock can
@@ -39,9 +46,11 @@ func (s *shard) setDeadline(id string, st state, at moment) {
 	s.deadlinesAt = min(s.deadlinesAt, max(deadline, s.quietUntil))
 }
 
-// abortTimedOut scans the deadlines and aborts the overdue transactions. It always aborts as in transaction
-// version 2 (Version), because the epoch bump fences the producer's late requests in the classic protocol
-// too. Scans are at least Config.TimeoutCheck apart, unless an abort has to be retried.
+// abortTimedOut aborts the overdue transactions, and schedules the next scan. The pause lasts
+// Config.TimeoutCheck, or only checkRetry if an abort has to be retried.
+//
+// It aborts as in transaction version 2 even if the producer uses the classic protocol, because the epoch
+// bump fences that producer's late requests.
 func (s *shard) abortTimedOut(at moment, fx *effects) {
 	s.quietUntil, s.deadlinesAt = at.Now.Add(s.Config.TimeoutCheck), clock.Never
 	for _, id := range keysWhere(s.deadlines, func(deadline clock.Instant) bool { return deadline <= at.Now }) {

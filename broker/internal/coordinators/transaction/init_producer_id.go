@@ -36,21 +36,25 @@ func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest,
 	return &kmsg.InitProducerIDResponse{Version: req.Version, ProducerID: int64(p.ID), ProducerEpoch: int16(p.Epoch)}, fencedSince(4, req, err)
 }
 
-// initialize gives a transactional id its next producer id and epoch, writes the new state, and returns
-// that producer. claimed is the producer in the request, or noProducer for a new instance.
+// initialize gives a transactional id its next producer, writes the new state, and returns that producer.
+// claimed is the producer in the request. There are four cases:
+//   - claimed is noProducer: a new instance is starting. It gets the next epoch, which fences the old
+//     instance.
+//   - claimed is the id's current producer: a running instance is recovering from an error, and gets the next
+//     epoch.
+//   - claimed is the producer from before the last epoch bump. An earlier attempt of this request, or an
+//     abort, has already bumped the epoch for it, so it gets the current one.
+//   - claimed is any other producer: it has been replaced, and gets PRODUCER_FENCED.
 //
-// If a transaction is ongoing, this call only starts its abort, and then returns the error of
-// checkWritable. That error makes the request wait for the markers, after which it is handled again.
+// An ongoing transaction must be aborted first. The call then only starts the abort and returns a busyError,
+// so that the request is handled again once the markers are written.
 func (s *shard) initialize(id string, claimed Producer, timeoutMillis int32, at moment, fx *effects) (Producer, error) {
-	// In the settled state, a transaction whose markers are still being written already counts as complete.
 	st, err := s.settled(id)
 	if err != nil { // a new or expired id accepts any producer
 		st = state{current: noProducer, previous: noProducer, nextID: record.NoProducer}
 	}
-	// retry means that the epoch was already bumped for this producer, by an earlier attempt of this
-	// request or by an abort. The producer then gets the current epoch, without another bump.
+	// retry is the third case above. It no longer applies once a new transaction has begun.
 	retry := claimed != noProducer && claimed == st.previous && st.status != ongoing
-	// For an id that exists, a producer that is neither the current one nor retrying has been replaced.
 	if err == nil && claimed != noProducer && claimed != st.current && !retry {
 		return noProducer, wire.ErrProducerFenced
 	}

@@ -28,10 +28,14 @@ type Monitor struct {
 	total, free    int64 // as last measured; total is 0 if unknown
 	full           bool
 
-	// Running totals of written bytes. issued counts the writes that were submitted, and completed those
-	// that have ended. measuring is the value of completed when the latest measurement began, and measured
-	// its value when the measurement that produced free began. So free may not reflect issued-measured
-	// bytes.
+	// Writes continue while the disk is being measured, so free is always somewhat out of date. These running
+	// totals of bytes bound the error:
+	//   - issued counts the writes that were submitted.
+	//   - completed counts the writes that have ended.
+	//   - measuring is the value of completed when the latest measurement began.
+	//   - measured is the value of completed when the measurement that produced free began.
+	//
+	// The difference of issued and measured is the bytes that free may not account for yet.
 	issued, completed, measuring, measured int64
 
 	outstanding bool          // a measurement is in progress
@@ -85,9 +89,10 @@ func (m *Monitor) Allows(essential bool) bool {
 // Issued counts a write that was submitted.
 func (m *Monitor) Issued(bytes int64) { m.issued += bytes }
 
-// Completed counts a write that has ended. It asks for a measurement once the bytes written since the last
-// one exceed an eighth of the free space above the reserve, so measurements become more frequent as the
-// disk fills. That space counts as at least a sixteenth of the reserve, which bounds their frequency.
+// Completed counts a write that has ended, and may ask for an early measurement. The headroom is the free
+// space above the reserve. A measurement is due once an eighth of the headroom has been written since the
+// last one, so measurements become more frequent as the disk fills. To bound their frequency, the headroom
+// counts as at least a sixteenth of the reserve.
 func (m *Monitor) Completed(bytes int64, now clock.Instant) {
 	m.completed += bytes
 	if reserve := m.Reserve(); reserve > 0 && m.completed-m.measuring > max(m.free-reserve, reserve/16)/8 {

@@ -1,5 +1,15 @@
 package logdir
 
+// This file decides when a directory takes a checkpoint, and runs it.
+//
+// After a crash, recovery replays the journal from the last checkpoint. A checkpoint therefore shortens the
+// next recovery and frees journal space. It also removes the files of deleted segments. But it costs a sync
+// for every log that has changed, and it writes a file with the state of the logs.
+//
+// The main trigger is the number of bytes appended since the last checkpoint. The threshold, called the
+// interval, is Config.CheckpointBytes. It is stretched, by a factor of at most maxStretch, if a checkpoint
+// would be expensive or if the appends are cheap to replay. due lists the other triggers.
+
 import (
 	"time"
 
@@ -21,11 +31,11 @@ const (
 	journalPadding = 512
 	maxDeleteDelay = 24 * time.Hour
 
-	// The interval is the number of appended bytes between checkpoints. maxStretch is the largest factor
-	// by which it grows when checkpoints are expensive, or replay is cheap.
+	// maxStretch is the largest factor by which the interval grows.
 	maxStretch = 8
-	// The interval is multiplied by the number of changed logs over logsPerInterval, or by the size of
-	// the last checkpoint over checkpointBytesPerInterval, whichever is larger.
+	// A checkpoint counts as expensive if many logs have changed, or if the last one was large. The interval
+	// is multiplied by the number of changed logs divided by logsPerInterval, or by the size of the last
+	// checkpoint divided by checkpointBytesPerInterval, whichever is larger.
 	logsPerInterval            = 64
 	checkpointBytesPerInterval = 8 << 20
 	// largeBatchBytes is the size from which a batch without a copy in the journal is cheap to
@@ -33,16 +43,14 @@ const (
 	largeBatchBytes = 128 << 10
 )
 
-// checkpointer schedules and runs the checkpoints of a directory. The journal is the write-ahead log that
-// the directory's partition logs share, and that recovery replays. A checkpoint makes the state of the logs
-// durable, which shortens the journal, and removes the files of deleted segments. It consists of two jobs,
-// BeginCheckpoint and FinishCheckpoint. At most one checkpoint runs at a time.
+// checkpointer schedules and runs the checkpoints of a directory, one at a time. A checkpoint consists of two
+// jobs, BeginCheckpoint and FinishCheckpoint.
 type checkpointer struct {
 	dir           *Dir
 	intervalBytes int64 // Config.CheckpointBytes
 
 	bytes, appends int64 // since the last checkpoint began
-	replayBytes    int64 // bytes, weighted by their cost in a replay
+	replayBytes    int64 // like bytes, but with a discount for batches that are cheap to replay
 	lastSize       int64 // of the last checkpoint, in bytes
 	forced         bool  // a checkpoint is due however little was appended
 	running        bool
@@ -54,8 +62,8 @@ type checkpointer struct {
 	begun, durable int64                 // the numbers of the last checkpoint that began, and of the last that finished
 }
 
-// observeLevel forces a checkpoint when the feature level is raised. An older release
-// then rejects the data directory by its format version, with a clear error.
+// observeLevel forces a checkpoint when the feature level is raised. That writes the format version of the
+// new level to disk, so that an older release rejects the directory with a clear error.
 func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 	if c.level != 0 && level > c.level {
 		c.forced = true
@@ -63,9 +71,9 @@ func (c *checkpointer) observeLevel(level metadata.FeatureLevel) {
 	c.level = level
 }
 
-// appended counts an append toward the next checkpoint. A large batch that has no copy in the journal is
-// cheap to replay, so it adds only 1/maxStretch of its size to replayBytes. A large batch has no such copy
-// if its write is synced (not PageCache), or has SkipJournal set.
+// appended counts an append toward the next checkpoint. A large batch is written only to its segment, without
+// a copy in the journal, if its write is synced (not PageCache) or has SkipJournal set. It is then cheap to
+// replay, and adds only 1/maxStretch of its size to replayBytes.
 func (c *checkpointer) appended(w *storage.Write) {
 	c.appends++
 	for _, b := range w.Batches {
@@ -77,10 +85,9 @@ func (c *checkpointer) appended(w *storage.Write) {
 	}
 }
 
-// intervalOver reports whether enough was appended for a checkpoint of changedLogs logs, each of which
-// costs a sync. The appended bytes must be at least the size of the last checkpoint. In addition, either
-// replayBytes must have reached the interval, stretched for an expensive checkpoint, or the plain bytes
-// must have reached maxStretch intervals.
+// intervalOver reports whether enough has been appended for a checkpoint. It never is before the appends have
+// reached the size of the last checkpoint, which bounds write amplification. Beyond that, replayBytes must
+// reach the stretched interval, or bytes must reach the longest possible interval.
 func (c *checkpointer) intervalOver(changedLogs int) bool {
 	stretch := max(int64(changedLogs/logsPerInterval), c.lastSize/checkpointBytesPerInterval, 1)
 	return c.bytes >= c.lastSize && (c.replayBytes/stretch >= c.intervalBytes || c.bytes/maxStretch >= c.intervalBytes)
@@ -97,16 +104,16 @@ func (c *checkpointer) wake(now clock.Instant) {
 	}
 }
 
-// due reports whether a checkpoint should begin. Appends trigger one only
-// once they outweigh the last checkpoint, which bounds write amplification.
+// due reports whether a checkpoint should begin. Any of these is a reason:
+//   - A checkpoint has been forced.
+//   - Space is low, and the files of deleted segments await removal.
+//   - The interval is over.
+//   - The journal has outgrown both its share of the disk and the size of the last checkpoint.
 func (c *checkpointer) due() bool {
 	if c.running || c.retryAt != clock.Never {
 		return false
 	}
 	space, journal := &c.dir.Space, c.bytes+c.appends*journalPadding
-	// A checkpoint is due if it is forced, if space is low and the files of deleted segments await removal,
-	// if the interval is over, or if the journal has outgrown both its share of the disk and the last
-	// checkpoint.
 	return c.forced || space.Low() && c.freeAt != clock.Never ||
 		c.intervalOver(c.dir.Logs.Changed()) ||
 		space.Total() > 0 && journal > max(space.Total()/journalShare, c.lastSize)

@@ -7,7 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// deleteRetrier retries the log deletions that failed for lack of journal space.
+// deleteRetrier retries the deletions of logs that failed for lack of space. A deletion needs space because
+// it is first recorded in the journal.
 type deleteRetrier struct {
 	dir     *Dir
 	pending []storage.LogID
@@ -31,8 +32,9 @@ func (d *deleteRetrier) wake(now clock.Instant) {
 	}
 }
 
-// retry submits the pending deletions. A partition may have been assigned to
-// this node again meanwhile, and the new replica's records must not be deleted.
+// retry submits the pending deletions. A partition may have been assigned to this node again in the meantime.
+// Its new log has the same id, so the deletion would remove the new records. It is therefore dropped if the
+// new replica has durable records, and postponed while its first append is in flight.
 func (d *deleteRetrier) retry(now clock.Instant) {
 	if len(d.pending) == 0 {
 		return

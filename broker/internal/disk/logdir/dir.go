@@ -1,6 +1,15 @@
-// Package logdir holds the state of a node's data directories. A Dir owns the checkpoints, delete
-// retries, watchdog, disk reserve and offline state of one store. A Set decides which Dir holds each
-// replica, and agrees on that with the controller. DESIGN.md has the reasons.
+// Package logdir holds the state of a node's data directories. It does no I/O itself: each directory has a
+// store, an instance of the storage engine, to which it submits jobs. A store's journal is the write-ahead
+// log that all its partition logs share. A checkpoint makes the state of those logs durable, which lets the
+// store shorten the journal.
+//
+// A Dir is one directory. It schedules checkpoints, retries deletions, tracks free space, and detects a
+// stalled disk. A Set is all directories of the node. It decides which Dir holds each replica, and has the
+// controller record that in the cluster metadata (the image).
+//
+// At startup each store reports the logs that it has found. Such a log is unopened until Set.Open hands it to
+// its replica. The open replicas belong to the partition table (package partition). DESIGN.md has the reasons
+// for this design.
 package logdir
 
 import (
@@ -50,8 +59,7 @@ type Logs interface {
 	FileDeleteDelay(storage.LogID) time.Duration
 }
 
-// Dir is one data directory. Its store is the storage engine that holds the directory's logs, and runs its
-// disk jobs. All those jobs pass through Submit, and their results through Done.
+// Dir is one data directory. All jobs of its store pass through Submit, and their results through Done.
 type Dir struct {
 	Config
 	Logs  Logs // set by the partition table
@@ -139,7 +147,7 @@ func (d *Dir) Done(res *job.Result) {
 			d.deletes.add(j.Log, now)
 		}
 	case job.SaveQuorum:
-		if res.Err != nil { // a success proves nothing: the quorum's journal is preallocated
+		if res.Err != nil { // the metadata log is preallocated, so a success does not show that there is space
 			d.wrote(res.Err)
 		}
 	case job.BeginCheckpoint, job.FinishCheckpoint:
@@ -192,8 +200,8 @@ func (d *Dir) Stalled() bool { return d.Online() && d.watchdog.stalled(d.env.Now
 // ObserveLevel takes the cluster's feature level.
 func (d *Dir) ObserveLevel(level metadata.FeatureLevel) { d.checkpoints.observeLevel(level) }
 
-// RequestCheckpoint makes a checkpoint due. It returns the value that Checkpointed must reach
-// before the results of the jobs so far are in a durable checkpoint.
+// RequestCheckpoint makes a checkpoint due, and returns the number that it will have. Once Checkpointed
+// reaches that number, the results of all jobs so far are in a durable checkpoint.
 func (d *Dir) RequestCheckpoint() int64 {
 	d.checkpoints.forced = true
 	return d.checkpoints.begun + 1

@@ -1,7 +1,10 @@
 package logdir
 
-// This file builds the report in which a node tells the controller about its directories, and asks it to
-// assign replicas to them.
+// This file builds the report that a node sends to the controller with its registration and heartbeats. The
+// report has the state of each directory, and the node's requests. A request asks the controller to assign a
+// replica to a directory. Set.requests maps each such replica to the directory, and Set.order lists them by
+// priority. A request is repeated in later reports until the image has the assignment or the request is
+// withdrawn.
 
 import (
 	"slices"
@@ -29,8 +32,10 @@ func (s *Set) withdraw(id storage.LogID) {
 }
 
 // RequestMove asks the controller to assign an open replica to d, which has a complete copy of its log.
-// Reports have a limited size, so the request goes to the front of the order. It is then in every report
-// until EndMove, and is applied no later than a failure of the replica's present directory.
+//
+// A report holds a limited number of requests, so this one goes to the front of the order, and is in every
+// report until EndMove. If the replica's present directory fails, the controller thus learns of the move no
+// later than of the failure.
 func (d *Dir) RequestMove(id storage.LogID) {
 	s := d.set
 	s.request(id, d)
@@ -48,7 +53,8 @@ func (d *Dir) Abandon(id storage.LogID) {
 	}
 }
 
-// Close records that a replica was closed because its directory has failed.
+// Close records that a replica was closed because its directory has failed. It joins the replicas that wait
+// to be opened.
 func (s *Set) Close(id storage.LogID) { s.waiting[id] = struct{}{} }
 
 // ImageChanged makes the next Report examine the image.
@@ -84,7 +90,7 @@ func (s *Set) Report(image metadata.Image) (encoded []byte, pending bool) {
 }
 
 // assignments returns the requested assignments that the image does not have yet, in the order of
-// s.order. It skips an offline replica that may not be replaced by an empty one.
+// s.order, and at most as many as fit in a report.
 func (s *Set) assignments(image metadata.Image) (list []dirreport.Assignment) {
 	seen := map[storage.LogID]bool{}
 	s.order = slices.DeleteFunc(s.order, func(id storage.LogID) bool { return s.requests[id] == nil })
@@ -92,8 +98,8 @@ func (s *Set) assignments(image metadata.Image) (list []dirreport.Assignment) {
 		d := s.requests[id]
 		p, ok := image.Partition(id.Topic, id.Partition)
 		// Skip the request if the partition is gone, s.order repeats it, the replica has left this node, or
-		// the image already has the assignment. Also skip it if the replica is offline and no other replica
-		// is known to have all committed records.
+		// the image already has the assignment. Assigning an offline replica to another directory may start
+		// it empty, so that is skipped too unless another replica is known to have all committed records.
 		if !ok || seen[id] || !slices.Contains(p.Replicas, s.self) || d.Is(image.AssignedDir(s.self, id.Topic, id.Partition)) ||
 			image.Offline(s.self, p) && !dirreport.MayRefill(p, s.self) {
 			continue

@@ -1,5 +1,16 @@
 package logdir
 
+// This file decides in which directory each local replica is opened. Three things bear on that:
+//   - The assignment: the directory that the image names for the replica, by default the node's first. Only
+//     the controller can change it, at the request of the node (report.go).
+//   - The logs that were found on disk at startup (Dir.unopened). A replica may have logs in several
+//     directories, after an unfinished move between them, or if the image was restored from a backup.
+//   - Whether the assigned directory is online, has failed, or is no longer among the node's directories.
+//
+// Open opens a replica if its assignment is usable. Otherwise the replica waits, usually for a new
+// assignment, and the caller calls Open again later. locate has the rules. The end of the file has the work
+// that is done once at startup: DropStrays, Damaged and MarkMissingLogs.
+
 import (
 	"cmp"
 	"log/slog"
@@ -14,13 +25,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Set is the data directories of a node. The cluster metadata (the image) assigns each local replica to one
-// of them, by default the first. The node chooses the directory, but has to ask the controller to record
-// any other assignment, and the replica stays closed until the image has it.
+// Set is the data directories of a node.
 //
-// Invariant: a replica is open only in the directory that the image assigns it to, and only while neither
-// the node nor the image has that directory offline. So when a directory is lost, the controller knows
-// which replicas have lost their logs.
+// Invariant: a replica is open only in the directory that the image assigns it to, and only while neither the
+// node nor the image has that directory offline. So when a directory is lost, the controller knows which
+// replicas have lost their logs.
 type Set struct {
 	All []*Dir // by job.Dir
 
@@ -155,9 +164,12 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	switch requested := s.requests[id]; {
 	case requested != nil && requested != assigned: // wait for the controller to apply the request
 	case assigned == nil:
-		// The directory is gone, unless it is one whose id could not be read. Ask for another once the
-		// image has the replica offline, provided that another replica has all committed records to refill
-		// it from. Prefer a directory that already has a log.
+		// The assigned directory is not among the node's. Ask for another one, preferably one that already
+		// has a log, if all of these hold:
+		//   - The controller has marked the replica as offline.
+		//   - Another replica has all committed records, from which this one can be refilled.
+		//   - The ids of all the node's directories are known. One whose id could not be read may be the
+		//     assigned directory.
 		if offline && dirreport.MayRefill(p, s.self) && s.find(func(d *Dir) bool { return d.ID == metadata.DirID{} }) == nil {
 			assert.Reached("logdir: replica of a missing directory is refilled")
 			s.request(id, cmp.Or(copied, s.place()))
@@ -165,9 +177,10 @@ func (s *Set) locate(image metadata.Image, id storage.LogID) *Dir {
 	case offline || !assigned.Online(): // the directory has failed; the replica stays closed
 		s.withdraw(id)
 	case assigned.unopened[id] != nil:
-		// The assigned directory has a log, which is normally the one to open. But another directory may
-		// have a log that continues it. A partition's sole replica is never truncated or copied again, so
-		// for such a replica the longer log comes from a move that the image lacks. Ask to use it.
+		// The assigned directory has a log, which is normally the one to open. The exception is a partition's
+		// only replica, if another directory has a log that continues this one. An only replica is never
+		// truncated, so the longer log is the newer: it comes from a move that the image does not record. Ask
+		// for its directory.
 		later := s.find(func(d *Dir) bool { return supersedes(d.unopened[id], assigned.unopened[id]) })
 		if later == nil || len(p.Replicas) > 1 || image.FeatureLevel() < metadata.LevelLogDirs {
 			return assigned
@@ -249,9 +262,11 @@ func (s *Set) DropStrays(image metadata.Image) {
 }
 
 // Damaged returns the unopened logs of which no directory has an intact copy, for the node to report to the
-// controller at startup. A log that is only incomplete (it lacks bytes that other replicas can restore) is
-// left out, and reported once it is open. That later report never removes the partition's last eligible
-// replica, which can then repair itself from the others.
+// controller at startup.
+//
+// It leaves out a log that is merely incomplete, which means that other replicas can restore its missing
+// bytes. Such a log is reported once it is open. Unlike the report at startup, that one never removes the
+// partition's last eligible replica, which can therefore go on to repair itself from the others.
 func (s *Set) Damaged() []storage.LogID {
 	damaged := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
 	ids := map[storage.LogID]bool{}
@@ -266,12 +281,13 @@ func (s *Set) Damaged() []storage.LogID {
 	return sortedIDs(ids)
 }
 
-// MarkMissingLogs handles a salvage, which is the recovery of a corrupt store, after which whole logs may
-// be gone. The salvage signals that by leaving a placeholder log with the id storage.MissingLogs.
+// MarkMissingLogs keeps a lost log from being served as an empty one.
 //
-// A partition without a log is then either empty or lost. If no other replica has its committed records, it
-// gets a log that is marked as damaged, which keeps it offline. The placeholder is deleted once there is no
-// such partition.
+// The recovery of a corrupt store (a salvage) may lose whole logs without knowing which. It then leaves a
+// placeholder log with the id storage.MissingLogs. In a directory with that placeholder, a replica without a
+// log may be either empty or lost. That matters if no other replica is known to have its committed records.
+// MarkMissingLogs gives each such replica an unopened log that is marked as damaged, which keeps it offline.
+// If there is no such replica, it deletes the placeholder.
 func (s *Set) MarkMissingLogs(image metadata.Image) {
 	for _, d := range s.All {
 		missing := d.unopened[storage.MissingLogs()]

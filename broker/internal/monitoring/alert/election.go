@@ -1,12 +1,19 @@
 package alert
 
+// This file elects the notifier, the one node that sends the cluster's notifications. There are no votes. In
+// every round, each node reads the latest Ballot of each peer, and decides whether to claim the role itself.
+// A node that claims it is a claimant. An eligible node claims unless it yields to a peer, and a claim that
+// stands for two rounds makes it the notifier.
+//
+// Nodes are compared by class, which says how fit they are to notify, and within a class by node id. Lower is
+// better in both. The id only breaks ties: a notifier does not give way to a newcomer of the same class.
+
 import (
 	"cmp"
 	"slices"
 )
 
-// Rank orders the candidates for notifier, the one node that sends the cluster's notifications. The lowest
-// class is best, and within a class the lowest node id.
+// Rank is what the election compares nodes by.
 type Rank struct {
 	// NoReceivers means that the node has no webhook or Alertmanager to notify.
 	NoReceivers bool `json:"noReceivers,omitempty"`
@@ -53,9 +60,7 @@ type Election struct {
 	confirmed bool // the claim has stood for a whole round
 }
 
-// Round runs one round of the election, with this node's rank and the ballots that it has recently
-// received. An eligible node claims the role unless it must yield to a peer. It becomes the notifier
-// when its claim has lasted two rounds.
+// Round runs one round of the election, with this node's rank and the ballots that it has recently received.
 func (e *Election) Round(self Rank, eligible bool, peers []Ballot) {
 	claimed := e.Ballot.Claims
 	next := Ballot{Rank: self, Eligible: eligible, Claims: eligible}

@@ -1,6 +1,13 @@
 package history
 
 // This file answers queries for series and events.
+//
+// The series are stored at three resolutions, called tiers. A tier divides time into steps of a fixed length,
+// and has one row for each node and step. A row has the mean and the maximum of every series, in one column
+// each. Rows and events are stored in streams, which are sequences of files called segments.
+//
+// A query for series reads one tier, and merges its rows into the steps of the result, which may be longer
+// than the tier's.
 
 import (
 	"cmp"
@@ -74,8 +81,8 @@ func columnsOf(selected []string) (columns []int, err error) {
 	return columns, nil
 }
 
-// Series returns the selected series that have data, sorted by column and node. It reads the stored rows of
-// one tier (one resolution), and merges them into steps long enough to stay within q.MaxPoints.
+// Series returns the selected series that have data, sorted by column and node. Their steps are long enough
+// for the range to fit in q.MaxPoints.
 func (s *Store) Series(q Query) ([]Series, error) {
 	columns, err := columnsOf(q.Names)
 	if err = cmp.Or(err, checkRange(q.From, q.To, q.MaxPoints)); err != nil {
@@ -125,6 +132,7 @@ func (s *Store) Series(q Query) ([]Series, error) {
 		add(r)
 	}
 
+	// Turn the merged steps into one Series for each column and node.
 	result := []Series{}
 	for i, c := range columns {
 		for _, node := range slices.Sorted(maps.Keys(steps)) {
@@ -134,7 +142,8 @@ func (s *Store) Series(q Query) ([]Series, error) {
 					points = append(points, Point{at, a.sum / a.count, a.max})
 				}
 			}
-			if len(points) > 0 { // an unaligned range touches one step more than the limit
+			// A range that is not aligned to the steps may touch one more than the limit. Drop the oldest.
+			if len(points) > 0 {
 				result = append(result, Series{health.SeriesNames()[c], node, step, points[max(len(points)-limit, 0):]})
 			}
 		}

@@ -34,7 +34,9 @@ func (m *Lease) Expirations(now clock.Instant) int64 {
 	return m.expired
 }
 
-// Quorum measures the metadata log. It samples the commit latency by timing one entry at a time.
+// Quorum measures the metadata log. It samples the commit latency by timing one entry at a time on the Raft
+// leader: Saving notes when a write begins, Saved picks the last entry of that write, and Applied stops the
+// timer once that entry has committed.
 type Quorum struct {
 	counters telemetry.Quorum
 	// last is the index of the last entry that has been saved.

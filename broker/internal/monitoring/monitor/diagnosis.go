@@ -1,5 +1,12 @@
 package monitor
 
+// This file collects the problems of the cluster (diagnose), and groups them into alerts (diagnosis.alerts).
+// Other files find the individual problems.
+//
+// A node fault is a kind of problem on one node, such as a full disk on node 2. The problems of partitions
+// are usually consequences of node faults. The diagnosis records which fault is behind them, so that the
+// operator gets an alert about the fault and not about each consequence.
+
 import (
 	"fmt"
 
@@ -7,8 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// diagnosis holds the problems of the cluster, derived from one view (what this node knows at one
-// instant).
+// diagnosis holds the problems of the cluster, derived from one view.
 type diagnosis struct {
 	*view
 	limit   int // of listed problems per kind
@@ -27,9 +33,9 @@ type diagnosis struct {
 type findings struct {
 	listed  []health.Problem
 	omitted int
-	// cause is the node fault that causes the first problem. unexplained is set if any problem has no such
-	// cause. Both are set only for problems of partitions. If all are explained, the alert about cause
-	// inhibits (suppresses) the alert of this kind.
+	// These two are set only for no-leader, under-min-isr and under-replicated. cause is the node fault
+	// behind the first problem. unexplained is set if any problem has a cause that no other alert reports. If
+	// it is not set, the alert about cause inhibits the alert of this kind.
 	cause       nodeFault
 	unexplained bool
 }
@@ -119,11 +125,12 @@ func (d *diagnosis) alerts() (alerts []health.Alert) {
 	for _, r := range d.rules {
 		f := d.byKind[r.Kind]
 		for _, p := range f.listed {
-			// The count includes the unlisted problems. Only kinds with a single, cluster-wide alert have
-			// any.
+			// Start the count at the number of problems that were not listed. The kinds that have any (see
+			// addPartition) have a single alert for the whole cluster, so none is counted twice.
 			a := health.Alert{Problem: p, Count: f.omitted}
-			// Reduce the resource, and with it the key, to the group or else the node. With neither it is
-			// the cluster. The topic and partition move into the text.
+			// Problems share an alert if they have the same key, which consists of the kind and the resource.
+			// So reduce the resource to the group, or else the node, or else nothing, which means the
+			// cluster. The topic and partition move into the text.
 			if a.Resource = (health.Resource{Node: p.Node}); p.Group != "" {
 				a.Resource = health.Resource{Group: p.Group}
 			}

@@ -1,5 +1,12 @@
 package monitor
 
+// This file decides which alerts are inhibited, so that one failure causes one notification. There are three
+// causes:
+//   - Without a controller the metadata is stale, so no-controller inhibits the alerts that depend on it.
+//   - A fault of a node, such as being fenced, inhibits the alerts about the partitions that suffer from it.
+//   - On one node, node-fenced inhibits the alerts that cannot be evaluated while the node is absent, and
+//     disk-full inhibits the lesser alerts about that disk.
+
 import (
 	"cmp"
 
@@ -19,8 +26,8 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 	case health.NodeFenced:
 		return noController // the metadata is stale
 	case health.NoLeader, health.UnderMinISR, health.UnderReplicated:
-		// If a fault of a node explains every problem of this kind, the alert about the first such fault
-		// (f.cause) suffices. Without a controller the state of the partitions is stale.
+		// The diagnosis has traced each of these problems to a fault of a node. If all those faults have
+		// alerts (unexplained is false), the alert about the first, f.cause, inhibits this one.
 		if f := d.byKind[a.Kind]; noController == "" && !f.unexplained {
 			return d.nodeAlert(f.cause)
 		}
@@ -32,14 +39,14 @@ func (d *diagnosis) inhibitor(a *health.Alert) string {
 	node := metadata.NodeID(*a.Node)
 	switch {
 	case a.Kind == health.VoterSilent || !d.reachable(node) && (d.reportsEnabled() || d.fenced(node)):
-		// The node is absent, which node-fenced reports, and its other conditions are unknown. At a feature
-		// level without health reports every peer looks unreachable, so there only a fenced one counts as
-		// absent.
+		// The node is absent. node-fenced reports that, and the node's other conditions cannot be known. At a
+		// feature level without health reports every peer looks unreachable, so there a node counts as absent
+		// only if it is fenced.
 		return cmp.Or(noController, d.nodeAlert(nodeFault{health.NodeFenced, node}))
 	case a.Kind == health.DiskLow || a.Kind == health.DiskFilling || a.Kind == health.CompactionFailing:
-		// A full disk explains these alerts, but only for the directory that is full. a.LogDir is that of
-		// the alert's first problem, and the problems of full directories are sorted last (fullDirsLast).
-		// So if any problem concerns a directory that is not full, the first one does.
+		// A full disk explains these alerts, unless they also concern a directory that is not full. It is
+		// enough to check a.LogDir, the directory of the alert's first problem, because the problems of full
+		// directories are sorted last (fullDirsLast).
 		if a.LogDir != "" && !isFull(d.dirs[node].status(), a.LogDir) {
 			return ""
 		}

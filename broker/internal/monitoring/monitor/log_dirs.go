@@ -1,6 +1,9 @@
 package monitor
 
-// This file finds the problems of the data directories of nodes that have several.
+// This file finds the problems of the data directories of nodes that have several. view.logDirs builds a
+// node's dirList from the metadata image and the node's health report. dirList.count then works out how many
+// partitions each offline or full directory affects, and dirList.problems words a problem for each of those
+// directories.
 
 import (
 	"cmp"
@@ -12,9 +15,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// dirGone is the cause given for a replica that is out of sync because its directory was replaced or
-// removed from log.dirs. It has no alert rule and suppresses no alert, because removing a failed directory
-// is how an operator resolves log-dir-offline.
+// dirGone is the cause given for a replica that is out of sync because its directory was replaced or removed
+// from log.dirs. It is distinct from log-dir-offline, because removing a failed directory is how an operator
+// resolves that alert. It has no alert rule, and so inhibits no other alert.
 const dirGone health.Kind = "log-dir-gone"
 
 // logDir is what the metadata image and a node's health report say about one of its data directories.
@@ -22,10 +25,11 @@ type logDir struct {
 	health.LogDir
 	id metadata.DirID // zero unless the image has the directory
 
-	// These count its replicas while it is offline or full.
-	rejecting   int // of partitions that reject produce requests because it is full
-	unavailable int // of partitions that cannot serve acks=all without it
-	leaderless  int // of partitions that have no leader, and for which it is eligible
+	// These are set only while the directory is offline or full. Each counts some of the partitions that have
+	// a replica in it.
+	rejecting   int // those that reject produce requests because it is full
+	unavailable int // those that cannot serve acks=all without it
+	leaderless  int // those that have no leader, and whose replica here is an eligible leader replica
 }
 
 func (d *logDir) name() string { return cmp.Or(d.Path, d.ID) }
@@ -182,7 +186,7 @@ func (d *logDir) offlineProblem(node metadata.NodeID) health.Problem {
 		NextStep: fmt.Sprintf("repair or replace the disk and restart node %d, or remove the directory from log.dirs and restart it; "+
 			"lost replicas are then copied from their leaders", node),
 	}
-	// This alert suppresses the no-leader alert, so it must mention those partitions itself.
+	// This alert inhibits the no-leader alert, so it must mention those partitions itself.
 	if d.leaderless > 0 {
 		p.Text = fmt.Sprintf("data directory %s of node %d is offline (replicas: %d, partitions without a leader: %d)", d.name(), node, d.Replicas, d.leaderless)
 		p.NextStep += "; keep the disk, since the partitions without a leader may have no other complete replica"

@@ -1,9 +1,20 @@
 // Package monitor is the health model of a cluster, as a state machine in each node.
 //
-// On every tick a node samples itself and sends a report to all other nodes. From the
-// reports and its metadata image it derives the cluster's problems, alerts, series and
-// events. No node is special, so any survivor can tell what happened to the others.
-// The host stores the history and delivers the notifications.
+// On every tick a node measures itself and sends a report to all other nodes. From the reports and its
+// metadata image it derives the cluster's problems, alerts, series and events. No node is special, so any
+// survivor can tell what happened to the others. The host, which is the process around the deterministic
+// core, stores the history and delivers the notifications.
+//
+// A tick goes through these stages:
+//  1. A view (v) collects what the node knows: its own measurements (v.Node is its id), the metadata image,
+//     the state of the metadata quorum, and the latest report of each peer.
+//  2. The node builds its own report, with the problems that only it can see.
+//  3. A diagnosis (d) lists the problems of the whole cluster. A problem is one thing that is wrong, with its
+//     cause and a next step for the operator.
+//  4. The problems are grouped into alerts. An alert is inhibited, and so neither fires nor resolves, while
+//     another alert explains it. For example, the alert about a fenced node inhibits the one about the
+//     partitions that it leaves under-replicated.
+//  5. One elected node, the notifier, turns the alerts into notifications.
 package monitor
 
 import (
@@ -179,8 +190,9 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	} else {
 		m.disconnectedAt = min(m.disconnectedAt, in.Now)
 	}
-	// Consumer lag is measured by each partition's leader, so the offsets committed at this coordinator are
-	// divided by leader. This node's share is used here, and the others are sent with the reports.
+	// Consumer lag is measured by each partition's leader, but only a group's coordinator has the committed
+	// offsets. So the offsets of the groups that this node coordinates are divided by leader. This node's
+	// share is used here, and the others are sent with the reports.
 	commits := commitsByLeader(&v.Sample)
 	m.observe(v, in, commits[m.cfg.Node])
 	m.elect(v)

@@ -74,16 +74,17 @@ func silentVoters(v *view) (problems []health.Problem) {
 		observer = "the leader of the metadata quorum"
 	}
 	for _, m := range v.members {
-		// heard is the time of the member's last quorum message, or negative if there was none. A node that
-		// is not the leader also counts health reports, and a refused or reset connection (down).
+		// heard is when this node last heard from the member, or negative if it never has. The leader goes by
+		// Raft messages alone. Any other node also counts health reports, and takes a refused or reset
+		// connection (down) as silence.
 		node, heard, down := metadata.NodeID(m.Node), m.Heard, false
 		if p := v.peers.find(node); p != nil && !leading {
 			heard, down = max(heard, p.heardAt), p.down && v.reportsEnabled()
 		}
 		recent := heard >= 0 && v.now.Sub(heard) <= silentAfter && !down
-		// Report only other voters that were not heard recently. Only an established leader gets Raft
-		// messages from every voter. So a node that is not the leader, or has not yet heard from this
-		// voter, also accepts that the voter is reachable by the standard of health reports.
+		// Skip observers, this node, and the voters that were heard recently. A lack of Raft messages is
+		// conclusive only on a leader that has heard from the voter before. In any other case, also skip a
+		// voter that the exchange of health reports shows to be reachable.
 		if !m.Voter || node == v.Node || recent || (!leading || heard < 0) && v.reachable(node) {
 			continue
 		}

@@ -1,5 +1,12 @@
 package monitor
 
+// This file finds the partitions that have no leader or too few in-sync replicas, and explains why.
+//
+// The explanation is usually a node fault (nodeFault), which is a problem that the diagnosis has already
+// found on the node of a missing replica: the node is fenced, its disk is full or offline, or the replica is
+// corrupt or has diverged. The fault supplies the cause and the next step of the partition's problem. If all
+// problems of a kind come from faults that have their own alerts, the alert of that kind is inhibited.
+
 import (
 	"fmt"
 	"slices"
@@ -55,14 +62,16 @@ func addPartition(d *diagnosis, kind health.Kind, t *metadata.Topic, p *metadata
 	missing := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool {
 		return kind != health.NoLeader && (slices.Contains(p.ISR, n) || slices.Contains(p.Adding, n))
 	})
+	// f has the problems of this kind so far. fault becomes the first fault among the missing replicas, and
+	// own is the fault of each.
 	f, fault := d.byKind[kind], nodeFault{}
 	for _, node := range missing {
 		own := replicaFault(d, replicaID{node, t.Name, p.Index}, p)
 		if own.kind == "" && d.corrupt[replicaID{p.Leader, t.Name, p.Index}] { // a follower cannot copy past the damage
 			own = nodeFault{health.Corruption, p.Leader}
 		}
-		// The alert of this kind is suppressed only if, for every missing replica, another alert already
-		// reports the fault.
+		// One missing replica whose fault no other alert reports is enough to keep this kind from being
+		// inhibited.
 		f.unexplained = f.unexplained || !d.explains(own, kind)
 		if fault.kind == "" {
 			fault = own

@@ -1,10 +1,14 @@
-// Package listeners publishes and looks up the addresses of named client listeners.
+// Package listeners publishes and looks up the addresses of named client listeners. A client that is
+// connected to one listener of a broker must be told the addresses of the corresponding listeners of the
+// other brokers.
 //
-// A broker with a single plaintext listener publishes nothing: its registration has the
-// address. Any other broker publishes a list such as "*IN://a:9092,OUT://b:9094", in
-// which the star marks its first plaintext listener. That one corresponds to the listener
-// of the brokers without a list, whatever their name for it, so listeners can be added
-// node by node. The list is stored as a per-broker config, which every release can read.
+// A broker with a single plaintext listener publishes nothing, since its registration has the address. Any
+// other broker publishes a list such as "*IN://a:9092,OUT://b:9094". The list is stored as a per-broker
+// config, which every release can read.
+//
+// Listeners correspond if they have the same name. In addition, the star marks a broker's first plaintext
+// listener, which corresponds to the only listener of any broker without a list, whatever its name. That rule
+// lets an operator add listeners one node at a time.
 package listeners
 
 import (
@@ -62,9 +66,9 @@ func find(list, name string) (Endpoint, bool) {
 	return Endpoint{}, false
 }
 
-// Resolve returns the address of broker node that broker self should give to a client that is connected to
-// its listener name. It returns false if node has no corresponding listener. host and port are the address
-// that node has registered.
+// Resolve returns the address at which a client can reach the broker node. The client is connected to the
+// broker self, on the listener called name. host and port are the address in node's registration. Resolve
+// returns false if node has no corresponding listener.
 func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.NodeID, host string, port int32) (string, int32, bool) {
 	// Without a name, use the registered address. The internal listener serves clients that authenticate as
 	// a node of the cluster. They get the address of node's peer listener, if it has one.
@@ -79,9 +83,8 @@ func Resolve(m metadata.Image, self metadata.NodeID, name string, node metadata.
 	if e, ok := find(list, name); ok {
 		return e.Host, e.Port, true
 	}
-	// The broker has no listener of that name. If exactly one of the two brokers publishes a list, its
-	// starred listener corresponds to the other's only listener. If neither does, their only listeners
-	// correspond.
+	// node publishes no listener of that name. It can still have a corresponding one if at least one of the
+	// two brokers has no list.
 	own, _ := m.BrokerConfig(self, Config)
 	if list == "" {
 		// node has only its registered address. It applies if self has no list either, or if the client is
