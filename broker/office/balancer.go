@@ -17,24 +17,28 @@ import (
 )
 
 const (
-	// advanceEvery is the shortest time between two passes over the plan.
+	// advanceEvery is the shortest time between two calls of advance that are caused by changes of the image.
 	advanceEvery = 100 * time.Millisecond
 	// slowestPace is the longest time between the starts of two moves.
 	slowestPace = 500 * time.Millisecond
-	// growEvery is the time between attempts to grow the internal topics.
+	// growEvery is the time between attempts to add missing replicas to the internal topics.
 	growEvery = 5 * time.Second
-	// defaultPlanSliceSteps is some tens of milliseconds of planning.
+	// defaultPlanSliceSteps bounds the planning work in one event (a slice) to some tens of milliseconds.
 	defaultPlanSliceSteps = 500_000
 	// planPause is the time from the start of one slice of planning to the next.
 	planPause = time.Millisecond
 )
 
 // balancer decides when the active controller plans and executes replica moves. The plan is the set of moves
-// that are still to be made. It is in the metadata log; a failover loses only the timers here.
+// that are still to be made. It is in the metadata log, so a failover loses only the timers here.
 //
-// Planning is triggered by an operator's request or by a timer (automatic planning). It begins with a survey
-// of the brokers' disk usage, followed by a planRound. Execution is independent of that: advance starts the
-// planned moves as reassignments, at a limited pace.
+// Planning adds moves to the plan. It is triggered by an operator's request or by a timer (automatic
+// planning). It begins with a survey, which asks the brokers for their disk usage, and continues with a
+// planRound.
+//
+// Execution is independent of planning: advance starts the planned moves as reassignments. A move that
+// changes a leader epoch briefly stalls its partition, so such moves are spread out. The time between two of
+// them is the pace.
 type balancer struct {
 	office   *Office
 	survey   survey           // collects the brokers' disk usage, which planning needs
@@ -114,8 +118,8 @@ func (b *balancer) nextPlan() clock.Instant {
 	return b.survey.doneAt()
 }
 
-// nextAdvance returns when advance is due. While the image is unchanged, only the end of a pause can let
-// another move start. Scratch is the image including uncommitted proposals.
+// nextAdvance returns when advance is due. If the image has not changed since the last call, no move has
+// finished, so only the end of a pause can let another start.
 func (b *balancer) nextAdvance() clock.Instant {
 	if b.office.log.Scratch().Hash() == b.advanced {
 		return cmp.Or(b.pausedUntil, clock.Never)
@@ -162,8 +166,8 @@ func (b *balancer) advance(now clock.Instant, out *Out) {
 		b.autoEvery = min(cmp.Or(b.autoEvery, growEvery), growEvery)
 	}
 	b.trackFenced(m, now)
-	// allowed limits the moves that change a leader epoch: none during a pause, and otherwise as many as fit
-	// into advanceEvery. Each one that starts adds one pace to the next pause.
+	// allowed is how many moves that change a leader epoch may start now: none during a pause, and otherwise
+	// as many as the pace permits within advanceEvery. The next pause lasts one pace for each that starts.
 	pace, allowed := b.pace(m), 0
 	if now >= b.pausedUntil {
 		b.pausedUntil, allowed = 0, max(1, int(advanceEvery/pace))
@@ -177,8 +181,8 @@ func (b *balancer) advance(now clock.Instant, out *Out) {
 	}
 }
 
-// pace returns the time between the starts of two moves. A new leader epoch stalls its
-// partition briefly, so the pace bounds the share of requests that a plan delays.
+// pace returns the time between the starts of two moves that change a leader epoch. It follows from
+// pawl.rebalance.percent.per.second, the share of all partitions that may be moved per second.
 func (b *balancer) pace(m metadata.Image) time.Duration {
 	// Moving n percent of the partitions per second means n times the partition count in 100 seconds.
 	per100Seconds := b.config().Int("pawl.rebalance.percent.per.second") * int64(max(m.PartitionCount(), 1))

@@ -16,6 +16,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file explains a period without an active controller: in the log, and in the responses to requests that
+// time out during it. The usual cause is missing voters, which are those that this node has not heard from
+// for some election timeouts.
+
 const (
 	// leaderlessAfter is how long there must be no controller before a warning. It is longer
 	// than an election.
@@ -30,7 +34,7 @@ type leaderless struct {
 	active   bool          // such a period has begun
 	since    clock.Instant // its first Wake
 	checkAt  clock.Instant // when the cause is next determined
-	cause    string        // the missing voters and the recovery state at the last warning
+	cause    string        // identifies the last warning, so that a new cause is logged at once
 	loggedAt clock.Instant // of the last warning, or 0
 }
 
@@ -48,8 +52,9 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 		return
 	}
 	l.checkAt = now.Add(leaderlessEvery)
-	// Determine the cause: the silent voters and, if this node stays out of the quorum to protect committed
-	// metadata, the message that says so. That message then replaces the general warning.
+	// The cause consists of the missing voters and of the text of recoveryLine. That line exists if this node
+	// itself stays out of the quorum, because it has restarted and waits for other voters or because its
+	// history contradicts the leader's. It is then logged in place of the general warning.
 	var nodes []string
 	for _, a := range o.log.Quorum().Missing(now) {
 		nodes = append(nodes, o.describeNode(metadata.NodeID(a.Node)))
@@ -103,7 +108,7 @@ func (o *Office) isConfiguredVoter() bool {
 	return false
 }
 
-// describeMissing lists the silent voters and how long each has been silent.
+// describeMissing lists the missing voters and how long each has been silent.
 func (o *Office) describeMissing(now clock.Instant) string {
 	var text []string
 	for _, a := range o.log.Quorum().Missing(now) {

@@ -2,9 +2,14 @@
 // node's copy of the metadata log and runs the controller while the node is the Raft
 // leader.
 //
-// A response waits until its records are committed. A response without records waits
-// until a majority has confirmed that this node is still the leader, so that it is not
-// stale. So does a heartbeat response, which grants a lease (see package membership).
+// The image is the cluster metadata that results from the log. The log has two: Image has only committed
+// records, and Scratch also has this node's uncommitted proposals. The controller decides on Scratch, so that
+// each decision sees the earlier ones. It may propose records only while the quorum is Deciding, that is,
+// while this node leads and is not transferring leadership.
+//
+// A response waits until its records are committed. A response without records waits until a majority has
+// confirmed that this node is still the leader, so that it is not stale. A heartbeat response always waits
+// for that confirmation, because it grants a lease (see package membership).
 package office
 
 import (
@@ -102,14 +107,16 @@ type Office struct {
 	down     map[metadata.NodeID]clock.Instant // when each node's process was reported dead; replayed on becoming active
 	toRemove []metadata.NodeID                 // unregistered nodes that may still be quorum members; nil on followers
 
-	// pending holds the responses that wait for the log. A Promise is the id of a proposal or a read, which
-	// the log returns in Kept if it succeeds and in Broken if it fails.
+	// pending holds the responses that wait for the log, by the id of their proposal or read. Package metalog
+	// calls such an id a Promise, and returns it in Out.Kept after a success and in Out.Broken after a
+	// failure.
 	pending     map[metalog.Promise]pendingResponse
 	lastPromise metalog.Promise
 	expireAt    clock.Instant // at or before the earliest deadline in pending
-	lastWake    clock.Instant // an active controller with peers is woken at every quorum tick
+	lastWake    clock.Instant // when Wake last ran; a long gap shows that the process was paused
 
-	// previous lets a new controller count its predecessor's session timeout from when that fell silent.
+	// previous is the active controller before this one. If its silence caused the election, the session of
+	// its broker is timed from its last message, so that the broker is fenced sooner.
 	previous   formerLeader
 	balancer   balancer
 	demoter    demoter
@@ -166,7 +173,6 @@ func (o *Office) NextWake() clock.Instant {
 	for _, u := range o.upgrades {
 		at = min(at, u.decideAt)
 	}
-	// Deciding means that this node is the leader and is not transferring leadership.
 	if o.log.Quorum().Deciding() {
 		at = min(at, o.sessions.NextWake())
 	}
@@ -187,8 +193,8 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	o.watchOutsiders(now, out)
 	o.logLeaderless(now, out)
 	if o.log.Quorum().Deciding() && now >= o.sessions.NextWake() {
-		// Due runs the controller's timers on Scratch, the image including uncommitted proposals. The empty
-		// pendingResponse means that no request waits for the result.
+		// Due runs the controller's timers. The empty pendingResponse means that no request waits for the
+		// result.
 		for _, records := range o.controller.Due(o.log.Scratch(), o.sessions, now) {
 			o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		}

@@ -13,8 +13,13 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// Brokers report two things to the active controller. The highest feature level that each supports decides
+// whether the cluster's level may be raised (features.go). Their wall clocks give the cluster time, which the
+// controller returns in heartbeat responses. Brokers expire data by the cluster time, so that one wrong clock
+// does not delete records early.
+
 const (
-	// reportTTL is how long a broker's report counts.
+	// reportTTL is how long a report stays valid after it has arrived.
 	reportTTL = 2 * time.Second
 	// singleClockAfter is how long the only voter waits for a second clock before
 	// it relies on its own.
@@ -72,9 +77,11 @@ func (rs *reports) observe(req kmsg.Request, resp kmsg.Response, now clock.Insta
 	return false
 }
 
-// clusterTime returns the lower median of the reported wall clocks. One wrong
-// clock cannot move it forward if two are known, nor backward if three are.
-// brokers is the number of registered brokers.
+// clusterTime returns the lower median of the reported wall clocks, each advanced by the age of its report.
+// It returns false if too few clocks are known. With two, one wrong clock cannot move the result forward;
+// with three, it cannot move it backward either.
+//
+// brokers is the number of registered brokers, and onlyVoter says that this node is the quorum's only voter.
 func (rs *reports) clusterTime(brokers int, onlyVoter bool, now clock.Instant) (record.Timestamp, bool) {
 	clocks := make([]record.Timestamp, 0, 8)
 	for _, r := range rs.byNode { //pawl:unordered sorted below
@@ -88,9 +95,9 @@ func (rs *reports) clusterTime(brokers int, onlyVoter bool, now clock.Instant) (
 	needed := 2
 	switch {
 	case brokers >= 3 && now.Sub(rs.activeSince) < reportTTL:
-		needed = 3 // a third heartbeat may be on its way
+		needed = 3 // this controller is new, so a third clock may be about to arrive
 	case onlyVoter && now.Sub(rs.comparedAt) >= singleClockAfter:
-		needed = 1 // with more voters, an active controller implies a second live node
+		needed = 1 // only a sole voter can be the active controller while all other nodes are down
 	}
 	if len(clocks) < needed {
 		return 0, false

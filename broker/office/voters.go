@@ -14,9 +14,17 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// voterChange is an AddRaftVoter or RemoveRaftVoter request in progress. Its response waits
-// until the membership change is applied on this node. There is at most one at a time
-// (KIP-853).
+// A voter change (AddRaftVoter or RemoveRaftVoter, KIP-853) passes three stages:
+//
+//   - Proposed: beginChange proposes a log entry that assigns the node its new role, voter or observer.
+//   - Committed: that entry has committed (changeCommitted). Any later leader now finishes the change.
+//   - Complete: the quorum's membership reflects the role (completeChange). This may take much longer,
+//     because a new voter must first catch up, and a leader must transfer its leadership before it is
+//     removed.
+//
+// The response normally waits for the last stage. A request with VoterChange.Begun waits only for the second.
+
+// voterChange is the request in progress. There is at most one at a time.
 type voterChange struct {
 	controller.VoterChange
 	caller    wire.Caller
@@ -85,8 +93,7 @@ func (o *Office) beginChange(c *controller.VoterChange) error {
 	return nil
 }
 
-// changeCommitted runs when the entry that assigns the node its new role has committed. The membership may
-// not reflect it yet, but that is enough for a request that waits only for the change to begin (c.Begun).
+// changeCommitted runs when the entry that assigns the node its new role has committed.
 func (o *Office) changeCommitted(c *voterChange, out *Out) {
 	c.committed = true
 	if c.Begun {

@@ -1,6 +1,12 @@
 package partition
 
-// The queue of moves between data directories that AlterReplicaLogDirs requests. move.go runs them.
+// AlterReplicaLogDirs (KIP-113) moves a replica to another data directory of its broker. This file queues the
+// moves, and the mover (move.go) runs them one at a time.
+//
+// A partition can have a running move (mover.current) and a queued one (queuedMove, in its lazily allocated
+// state p.rare). A new request replaces the queued move and cancels the running one. The exception is a
+// running move that has already asked the controller to record its new directory (mover.hasLeft). That one
+// always completes, and the new move follows it.
 
 import (
 	"fmt"
@@ -11,8 +17,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// Move queues a move of a replica to a directory, in place of any earlier one (KIP-113). A move to
-// the replica's present directory only cancels.
+// Move queues a move of a replica to a directory, in place of any earlier one. A move to the present
+// directory only cancels the earlier ones.
 func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	p, target, mv := t.partition(id), t.dirs[to], &t.mover
 	switch {
@@ -34,13 +40,14 @@ func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
 	if err := mv.obstacle(m, at.Now); err != nil && p.dir != to {
 		return fmt.Errorf("%w: %w", wire.ErrStorage, err)
 	}
-	// A move that has already asked the controller for the new directory (hasLeft) cannot be cancelled. It
-	// completes, and the new move is queued even if it leads back to the present directory.
+	// Cancel the earlier moves, as far as that is possible.
 	if p.unqueueMove(); !mv.hasLeft(p) {
 		mv.cancel(p, out)
 	}
+	// After a move that cannot be cancelled, even a return to the present directory needs a move.
 	if p.dir != to || mv.hasLeft(p) {
-		// A partition is in the queue exactly while it has a queuedMove, even a cancelled one.
+		// A partition with a queuedMove, even a cancelled one, is in the queue already. extra allocates
+		// p.rare.
 		if p.extra().queuedMove == nil {
 			mv.queue = append(mv.queue, p)
 		}

@@ -1,6 +1,11 @@
 package partition
 
-// Applying cluster metadata to the table.
+// This file applies the cluster metadata (the image) to the table: the list of brokers, the partitions that
+// are assigned to this broker, and their topics' configuration.
+//
+// A partition's replication state is in p.replica, a state machine without I/O. Every change to it follows
+// one pattern: p.observe saves the state before the change, the replica adds its actions to a replica.Out,
+// and Table.apply carries them out and notifies the other components of the difference.
 
 import (
 	"slices"
@@ -53,8 +58,8 @@ func Brokers(m metadata.Image) []BrokerInfo {
 	return list
 }
 
-// SetImage sets the cluster metadata. The first call also starts the record of deleted topics, which
-// firstSequences needs to decide whether a new producer must start at sequence 0.
+// SetImage sets the cluster metadata. The first call also starts to track deleted topics, because a producer
+// may continue its sequence numbers in a topic that is created again; see firstSequences.
 func (t *Table) SetImage(m metadata.Image) {
 	if t.image = m; t.produces.first.deleted == nil {
 		t.produces.first.restart(m)
@@ -105,17 +110,20 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 	}
 	was := p.observe()
 	mp := a.Partition
-	// These two compare the new state with the old one, to count elections and ISR changes, and to report the
-	// log to the controller if it has to elect a leader among restarted replicas.
+	// These two calls compare the new state with the old one, so they precede the change. The first counts
+	// elections and ISR changes. The second starts to report this log's position if the controller needs it
+	// to elect a leader among restarted replicas.
 	t.counters.assigned(p, mp, t.node.Self)
 	t.candidacies.assigned(p, mp, at.Now)
 	// Unless the assignment is stale, note whether the log may be discarded (expendable), and whether this
-	// broker has won an unclean election.
+	// broker has won an unclean election. A log may be discarded if the replica is not the leader and cannot
+	// be elected, being in neither the ISR nor the eligible leader replicas (ELR).
 	if mp.LeaderEpoch >= p.replica.Epoch() && mp.Epoch >= p.replica.PartitionEpoch() {
 		p.expendable = !slices.Contains(mp.ISR, t.node.Self) && !slices.Contains(mp.ELR, t.node.Self) && mp.Leader != t.node.Self
 		p.uncleanLeader = mp.Recovering && mp.Leader == t.node.Self
 	}
-	// An offline log returns to service here only if it was salvaged and an operator has accepted the loss.
+	// A partition is offline if its log is corrupt. Becoming the leader ends that only if `pawl recover logs`
+	// has rebuilt the log and an operator has accepted the loss of records.
 	if p.offline != nil && mp.Leader == t.node.Self {
 		p.resumeAsLeader(out)
 	}
@@ -126,7 +134,8 @@ func (t *Table) Assign(a Assignment, rec *storage.RecoveredLog, at Moment, out *
 		MinISR: max(1, min(a.MinISR, len(mp.Replicas)-len(mp.Adding))), Recovering: mp.Recovering,
 	}, t.nodeFor(p), at.Now, &ro)
 	if p.offline != nil && !p.expendable {
-		// The replica may have rejoined the ISR or ELR before the last report arrived.
+		// The controller still counts on this corrupt replica. It may have added it to the ISR or ELR again
+		// before the last report of the corruption arrived, so repeat the report.
 		p.reportOffline(out)
 	}
 	// Carry out the replica's output, and tell the fetcher what to fetch from which leader.
@@ -179,8 +188,8 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		if p == nil || !p.replica.Leading() {
 			continue
 		}
-		// If the image is ahead of the replica, the minimum comes with the next assignment.
-		// It must not be applied to an older ISR.
+		// Apply the new min.insync.replicas. If the image has a newer partition state than the replica, leave
+		// that to the next Assign, so that the minimum is not applied to an outdated ISR.
 		if mp, ok := t.image.Partition(tp.ID, p.index); ok && mp.Epoch <= p.replica.PartitionEpoch() {
 			was := p.observe()
 			var ro replica.Out

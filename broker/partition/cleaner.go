@@ -71,8 +71,9 @@ func (c *logCleaner) nextWake() clock.Instant {
 	return c.wakeAt
 }
 
-// Compacting reports whether a job of compaction, repair or a split is changing files. The
-// store must not be closed before its result.
+// Compacting reports whether a job is replacing segments: for compaction, for the repair of a corrupt log, or
+// for a split, which frees the deleted part of a segment (reclaim.go). The store must not be closed before
+// its result.
 func (t *Table) Compacting() bool {
 	return t.cleaner.busy || t.repairs.writing() || t.reclaimer.current != nil
 }
@@ -145,8 +146,9 @@ func (c *logCleaner) submit(j job.Job, out *Out) {
 	out.Jobs = append(out.Jobs, job.In(c.dir, j))
 }
 
-// allowed reports whether the node may compact in a directory. Compaction may use part of the disk reserve
-// (Allows(true)). It is pointless while the store cannot remove the replaced files (filesPinned).
+// allowed reports whether the node may compact in a directory. Compaction is an essential write, which may
+// use half of the disk reserve (Allows(true)). It is pointless while the store cannot remove the replaced
+// files (filesPinned).
 func (c *logCleaner) allowed(d *directory) bool {
 	t := c.table
 	return c.enabled && !t.maintenance.stopped && t.cleanupEnabled() && d.Online() && d.Space.Allows(true) && !d.filesPinned()
@@ -161,8 +163,9 @@ func (c *logCleaner) eligible(p *Partition) bool {
 
 // continues reports whether there is a pass, after abandoning one that must not go on.
 func (c *logCleaner) continues(at Moment, out *Out) bool {
-	// The disk has no room left. The pass counts as the cause if its output has taken over a third of the
-	// space that was free when it began. Otherwise it is abandoned below, without a backoff.
+	// If the disk has no room left, the pass must end. It counts as the cause, and backs off, if its output
+	// has taken over a third of the space that was free when it began. Otherwise the next check abandons it
+	// without a backoff.
 	if c.pass != nil && !c.table.dirs[c.dir].Space.Allows(true) && c.pass.outputBytes > c.pass.freeBytes/3 {
 		c.outOfSpace(at, out)
 	}

@@ -11,8 +11,21 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// A broker that has been replaced as a leader must not serve stale reads. Normally its lease rules that out:
+// the lease is the period in which the controller promises not to give this broker's partitions another
+// leader. This file handles the reads that arrive without a lease, as when the controller is unreachable.
+//
+// Such a read may be served once its partition is confirmed, which means that the broker is known to have
+// been the leader at some time after the read arrived. Either of two things proves that:
+//
+//   - A lease that ends after the arrival, even if it has already expired when it is granted.
+//   - Positive replies to a check, a LeaderCheck message (leader_check.go) that was sent after the arrival,
+//     from every replica that could be elected. The next leader would be one of them. This needs no
+//     controller.
+
 const (
-	// checkDelay batches checks, and makes them strictly later than their requests.
+	// checkDelay is the time from a request to its first check. Requests that arrive within it share the
+	// check.
 	checkDelay = time.Millisecond
 	// checkRetry is how often checks are repeated while requests wait.
 	checkRetry = 250 * time.Millisecond
@@ -20,13 +33,7 @@ const (
 	defaultConfirmTimeout = 3 * time.Second
 )
 
-// confirmer delays reads that arrive without a lease. The lease is the period in which the controller
-// promises not to give this broker's partitions another leader. A read is linearizable if the broker was
-// still the leader at some time after it arrived, which either of two things proves:
-//
-//   - A lease that ends after the arrival, even if it has expired when it is granted.
-//   - A reply to a later LeaderCheck ("check") from every replica that could be elected. The next leader
-//     would be one of them. This needs no controller.
+// confirmer holds the requests that wait for their partitions to be confirmed, and sends the checks for them.
 type confirmer struct {
 	table   *Table
 	waiting []*barrier    // oldest first
@@ -77,8 +84,7 @@ func (c *confirmer) checkable(p *Partition) bool {
 	return p.replica.Leading() && c.table.image.FeatureLevel() >= metadata.LevelAvailability
 }
 
-// current reports whether the broker is known to have been p's leader, or to have held the lease, after
-// arrived. It may then serve a request that arrived at that time.
+// current reports whether p is confirmed for a request that arrived at the given time.
 func (c *confirmer) current(p *Partition, arrived clock.Instant) bool {
 	if arrived < c.table.lease {
 		return true
@@ -88,8 +94,8 @@ func (c *confirmer) current(p *Partition, arrived clock.Instant) bool {
 	return ok
 }
 
-// await calls resume once the partitions are current, or cannot be confirmed in time. resume must call
-// current to tell the two apart. It may run before await returns. Nil partitions are ignored, and await takes
+// await calls resume once the partitions are confirmed, or it has given up on them. resume must call current
+// to tell the two apart. It may run before await returns. Nil partitions are ignored, and await takes
 // ownership of the slice.
 func (c *confirmer) await(partitions []*Partition, at Moment, out *Out, resume func(Moment, *Out)) {
 	b := &barrier{arrived: at.Now, partitions: partitions, resume: resume}
@@ -107,10 +113,12 @@ func (c *confirmer) passed(b *barrier) bool {
 	return len(b.partitions) == 0
 }
 
-// release resumes a request unless it has a partition that is worth waiting for. A partition is not worth it
-// if an earlier request has timed out on it and it has not been confirmed since: the wait would delay the
-// healthy partitions in every request. A barrier that is resumed early in this way stays queued, so that its
-// checks are still sent.
+// release resumes a request if it has no partition left that is worth waiting for.
+//
+// A partition is not worth it if an earlier request has timed out on it and it has not been confirmed since.
+// Otherwise one unreachable replica would delay every request by the full timeout, including the request's
+// healthy partitions. A barrier that is resumed early in this way stays queued until its checks are sent, so
+// that the partition can be confirmed again.
 func (c *confirmer) release(at Moment, out *Out, b *barrier) {
 	if resume := b.resume; resume != nil && !slices.ContainsFunc(b.partitions, func(p *Partition) bool {
 		failed := p.leadership().failed

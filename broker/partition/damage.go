@@ -1,8 +1,14 @@
 package partition
 
-// What the broker knows about a corrupt log. The repairer (repair.go) works in passes. In a pass it inspects
-// each suspect range once. If the range is damaged, it requests a copy of those batches from another replica
-// and writes it over the damage (a patch). Ranges that cannot be repaired are tried again in the next pass.
+// This file holds what the broker knows about a corrupt log. The repairer (repair.go) acts on it.
+//
+// A suspect is a part of the log that may be corrupt. The repairer inspects each suspect. If it is corrupt,
+// the repairer requests the same batches from another replica and writes them over the corrupt ones (a
+// patch). One attempt at all suspects is a pass, and those that fail are tried again in the next.
+//
+// If patches cannot repair the log, the last resort is a recopy: the replica discards its log and fetches all
+// of it from the leader. Meanwhile the partition may go offline, which means that it rejects all requests
+// (offline.go).
 
 import (
 	"errors"
@@ -26,7 +32,7 @@ const maxSuspects = 16
 // discarded.
 type damage struct {
 	cause    error         // the error that revealed the damage
-	from, to record.Offset // the offsets of cause, or empty if they are not known
+	from, to record.Offset // the corrupt offsets, or an empty range if they are not known
 	located  bool          // an inspection has confirmed the damage
 	// stopsReads says that a read found the corruption, so the log must not stay in service.
 	stopsReads bool
@@ -34,7 +40,7 @@ type damage struct {
 
 	suspects []suspect     // to be inspected in this pass
 	failed   []suspect     // could not be repaired in this pass
-	stalled  bool          // the last pass left damage
+	stalled  bool          // a pass has ended without repairing everything
 	retryAt  clock.Instant // the earliest time of the next inspection
 	backoff  time.Duration // the last pause between two passes
 
@@ -42,27 +48,26 @@ type damage struct {
 	source      metadata.NodeID   // the replica that sent the last usable copy, or NoNode
 	corruptToo  []metadata.NodeID // replicas whose last reply was that they are damaged too
 	copiedBytes int64             // taken from other replicas so far
-	patchedAt   record.Offset     // where the last patch in place began, or -1
+	patchedAt   record.Offset     // where the last patch began, or -1
 
-	// unrepairable means that copying ranges cannot repair the log. wantsRecopy means that discarding the
-	// log and copying all of it from the leader may succeed.
+	// unrepairable means that patches cannot repair the log. wantsRecopy means that a recopy may succeed.
 	unrepairable, wantsRecopy bool
-	leaderCheck               leaderVerification // must be complete before the log is discarded
+	leaderCheck               leaderVerification // must be complete before a recopy
 
-	reportedEpoch metadata.PartitionEpoch // of the last report to the controller, or -1
-	resignAt      clock.Instant           // when resignIfSalvaged reports next, or 0
+	reportedEpoch metadata.PartitionEpoch // in which the controller was last told of the damage, or -1
+	resignAt      clock.Instant           // when a leader that cannot serve next asks for an election, or 0
 	withheld      *replica.Proposal       // an ISR proposal that was not sent because the partition was offline
 }
 
-// A suspect is a part of a log to inspect: the offsets [from, to), or the bytes near a
-// position.
+// A suspect is a part of a log to inspect. It is the offsets [from, to) or, if near is set, the bytes around
+// the file position of that read error.
 type suspect struct {
 	from, to record.Offset
 	near     *storage.DamageError
 }
 
-// leaderVerification is how far the leader of an epoch has verified its log, which must be
-// intact before this replica discards its own.
+// leaderVerification tracks the leader's check of its own log, which this replica requests before a recopy.
+// If the leader's log were corrupt too, the recopy could destroy the only intact copy of some records.
 type leaderVerification struct {
 	epoch     record.LeaderEpoch
 	next, end record.Offset // the log is verified below next, and must be up to end
@@ -130,7 +135,7 @@ func (d *damage) describe(p *Partition) (string, telemetry.RepairState) {
 		text = fmt.Sprintf("offsets [%d, %d): %s", d.from, d.to, text)
 	}
 	switch {
-	// The whole log is to be copied again, from a leader that is not known to be damaged.
+	// A recopy is wanted, and the leader is not known to be corrupt.
 	case d.wantsRecopy && p.replica.Following() && !slices.Contains(d.corruptToo, p.replica.Leader()):
 		return text, telemetry.RepairRecopying
 	case d.stalled || d.unrepairable:

@@ -12,6 +12,10 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
+// A broker has one or more data directories, each with its own store and job queue. Package logdir manages
+// their checkpoints and failures. This file holds what the table needs per directory, routes each partition's
+// jobs to its directory, and implements logdir.Logs, through which package logdir asks about the logs.
+
 // directory is the table's state for one data directory. The results of its jobs arrive in order,
 // but those of different directories do not.
 type directory struct {
@@ -19,10 +23,10 @@ type directory struct {
 	table *Table
 
 	changed []*Partition // need a snapshot in the next checkpoint
-	// pinned has an entry for each outstanding leader append, in order, which keeps the memory of its
-	// produce request in use. The entry is zero for a coordinator's own append.
+	// pinned has an entry for each outstanding append of a leader, in order. The entry keeps the memory of
+	// the Produce request from being freed while the job reads it. It is zero for an append by a coordinator.
 	pinned       []batchUse
-	staleResults map[storage.LogID]int // outstanding jobs of dropped partitions
+	staleResults map[storage.LogID]int // counts the results still to come for dropped partitions
 	unreadable   []*Partition          // logs that had a read error at startup
 }
 
@@ -104,9 +108,11 @@ func (d *directory) discardStale(id storage.LogID) bool {
 	return true
 }
 
-// filesPinned reports whether a log that had a read error at startup is still offline. Until it is reset or
-// deleted the store removes no file, so compaction would only use more space. The call also drops the logs
-// that no longer qualify from the front of d.unreadable.
+// filesPinned reports whether the directory's store refuses to remove files, in which case compaction would
+// only use more space. The store does so while a log that had a read error at startup is still offline, that
+// is, until that log is reset or deleted.
+//
+// The call also removes from the front of d.unreadable the logs that are no longer offline or open.
 func (d *directory) filesPinned() bool {
 	for len(d.unreadable) > 0 {
 		if p := d.unreadable[0]; p.offline != nil && d.table.partition(p.log()) == p {

@@ -7,12 +7,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// This file builds and sends Fetch responses from the per-partition results in fetch.parts.
+//
+// Every fetch has a session (KIP-227) with one entry per partition. A full fetch creates the session, and its
+// response lists all partitions. Later, incremental fetches list only those that have changed. So each entry
+// remembers what the last response said. An entry is ready while its partition may have something to report,
+// and Settle ends that until the partition changes.
+
 // respond sends the response. Only its first batch may exceed the size limits.
 func (h *fetchHandler) respond(f *fetch, out *Out) {
 	b := responseBuilder{t: h.table, f: f, left: f.maxBytes}
 	for i := range f.parts {
 		fp := &f.parts[i]
-		// The repair source watches for consumers that keep fetching the same offset, a sign of corruption.
+		// Count the records that a consumer is sent. If it keeps fetching the same offset, its checksums are
+		// probably failing, and the log is inspected for corruption (refetch.go).
 		if b.add(fp); f.consumer() && fp.region.Len > 0 && fp.deferred == 0 {
 			h.table.repairSource.served(fp.part, fp.entry.Offset, f.arrived, out)
 		}
@@ -80,9 +88,11 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		Partition: e.Index(), ErrorCode: fp.code, HighWatermark: fp.highWatermark, LastStableOffset: fp.lastStable,
 		LogStartOffset: fp.logStart, More: fp.more,
 	}
-	// The list of aborted transactions is null, except in two cases. One is a read_committed result without
-	// an error, a divergence or a redirect (fp.more). The other is a partition that was not looked up, such
-	// as an unknown or unauthorized one, which gets an empty list as in Kafka.
+	// As in Kafka, the list of aborted transactions is null except in two cases:
+	//
+	//   - A read_committed fetch has read the partition. It has not if there is an error, or if fp.more has a
+	//     diverging epoch or redirects the fetcher.
+	//   - The partition is unknown or unauthorized (fp.part is nil). Its list is empty.
 	if b.f.readCommitted && fp.code == wire.CodeNone && fp.more == nil || fp.part == nil && fp.code != wire.Code(replica.ErrNotLeader) {
 		part.Aborted = &fp.aborted
 	}
@@ -104,8 +114,9 @@ func (b *responseBuilder) add(fp *fetchPart) {
 		e.Fail()
 	default:
 		e.Tell(fp.highWatermark, fp.logStart, records)
-		// An entry with nothing left to send leaves the session's ready list, unless the fetch waited for
-		// read jobs: new records may have arrived during those.
+		// Settle an entry with nothing left to send, provided that it watches its partition, whose next
+		// change makes it ready again. If the fetch waited for read jobs (f.read), the entry stays ready,
+		// because new records may have arrived during that wait.
 		if !records && fp.deferred == 0 && e.Watched() && !b.f.read {
 			b.f.session.Settle(e)
 		}

@@ -18,15 +18,20 @@ const (
 	earlyBatchLifetime = time.Minute
 )
 
-// firstSequences decides where an unknown producer may start.
+// firstSequences decides at which sequence number a producer may start in a partition that does not know it.
 //
-// In a new partition it must start at 0, or a later batch could overtake a first one
-// that was rejected (KAFKA-15591). But producers know topics by name, and continue
-// their sequences when a topic is deleted and created again. So the rule applies only
-// to producers that cannot have seen such a deletion. For the others, the batches
-// that were rejected before the partition existed are remembered instead.
+// The danger is reordering (KAFKA-15591). A producer's first batch is rejected because the partition does not
+// exist yet, and its second, already in flight, arrives after the creation and is accepted. The first can
+// then never be written. There are two defences:
+//
+//   - In an empty partition, a producer must start at sequence 0. This cannot apply to all producers: they
+//     know topics by name, and continue their sequences when a topic is deleted and created again. So it
+//     applies only if no topic of this name has been deleted since the producer got its id.
+//   - The broker remembers the batches that it has rejected because their partition did not exist (early
+//     batches). Once the partition exists, the producer must retry that batch first.
 type firstSequences struct {
-	// deleted holds every topic deleted since producer ids from minProducer on were issued.
+	// deleted has the names of the topics that were deleted since minProducer was the next producer id.
+	// Producers with a lower id may have seen other deletions.
 	deleted     map[string]bool
 	minProducer record.ProducerID
 	early       map[earlyKey]earlyBatch
@@ -47,7 +52,7 @@ type earlyBatch struct {
 	expires clock.Instant
 }
 
-// Deleted records that a topic was deleted. If the set of deleted topics is full, it starts again.
+// Deleted records that a topic was deleted. If the set of deleted topics is full, it is emptied first.
 func (t *Table) Deleted(name string) {
 	f := &t.produces.first
 	if f.deleted == nil || len(f.deleted) == maxDeletedTopics {
@@ -78,15 +83,17 @@ func (f *firstSequences) rejectedEarly(topic string, partition int32, b producer
 	f.early[key] = earlyBatch{b.Epoch, b.First, now.Add(earlyBatchLifetime)}
 }
 
-// adopt passes a producer's early batch to its partition, which then rejects the producer's later
-// batches until that one is retried. The producer has named the topic by its name or by its id.
+// adopt passes a producer's early batch, if it has one, to the partition's producer state. That rejects the
+// producer's later batches until the early one is retried.
 //
-// Once records were deleted, the batch may have been retried on another broker and
-// deleted before this replica was added, so waiting for it could block the producer.
+// It does nothing if the log start offset is above 0. The retry may then have succeeded on another broker and
+// been deleted before this replica was added, and the producer would be blocked by a batch that it never
+// sends again.
 func (f *firstSequences) adopt(p *Partition, id record.ProducerID, now clock.Instant) {
 	if len(f.early) == 0 || p.replica.LogStart() > 0 {
 		return
 	}
+	// The rejected request may have identified the topic by its name or by its id.
 	for _, topic := range [...]string{p.topic.Name, string(p.topic.ID[:])} {
 		if b, ok := f.early[earlyKey{topic, p.index, id}]; ok {
 			delete(f.early, earlyKey{topic, p.index, id})

@@ -13,6 +13,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// A follower removes records from its log in two ways. A truncation (job.Truncate) removes the tail that
+// diverges from the leader's log. A reset (job.Reset) discards the whole log and restarts it, empty, at a
+// given offset. While either job is outstanding, p.resetting is set and the follower does not fetch. In this
+// file, got is the leader's fetch response for the partition.
+
 // truncate removes the records that diverge from the leader's log.
 func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment, out *Out) {
 	d := got.Diverging
@@ -34,9 +39,10 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 		slog.Int64("log_end", int64(p.replica.LogEnd())), slog.Int("epoch", int(p.replica.Epoch())))})
 	f.table.Stats.Truncations++
 	p.resetting = true
-	// Compaction, finished or running, may have removed older values in favour of any record below its reach.
-	// Truncating such a record would lose the key altogether, so the whole log is fetched again, provided
-	// that the replica is in neither the ISR nor the ELR (expendable).
+	// Compaction, finished or running, may have removed a key's older values because of a newer record below
+	// the offset Reach. Truncating that record would lose the key altogether, so reset the log and fetch all
+	// of it again. That is allowed only if the replica cannot be elected, being in neither the ISR nor the
+	// ELR (expendable).
 	if p.expendable && end < max(p.compaction().Reach, f.table.cleaner.reach(p)) {
 		assert.Reached("partition: truncation below compacted records")
 		f.table.submit(p, job.Reset{Log: p.log(), Start: got.LogStart}, out)
@@ -45,9 +51,12 @@ func (f *follower) truncate(p *Partition, got *wire.FetchedPartition, at Moment,
 	f.table.submit(p, job.Truncate{Log: p.log(), End: end}, out)
 }
 
-// discardCorrupt handles a fetch response for an offline log. OFFSET_OUT_OF_RANGE is the leader's signal
-// that the replica has left the ISR and ELR. A salvaged log may then resume; any other is reset once the
-// leader has verified its own copy. It reports whether the fetch position has changed.
+// discardCorrupt handles a fetch response for a partition that is offline because its log is corrupt. It
+// reports whether the fetch position has changed.
+//
+// The log is kept until the leader signals with OFFSET_OUT_OF_RANGE that the replica has left the ISR and
+// ELR. A log that `pawl recover logs` has rebuilt may then be able to continue (resumeAsFollower). Any other
+// is reset, once the leader has verified that its own log is intact (mayDiscard).
 func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out *Out) bool {
 	if !errors.Is(got.Err, storage.ErrOutOfRange) || !p.expendable {
 		return false
@@ -64,8 +73,9 @@ func (f *follower) discardCorrupt(p *Partition, got *wire.FetchedPartition, out 
 	return true
 }
 
-// resetToBatch moves an empty log back to the base of the leader's first batch, which
-// contains the log start offset and cannot be split.
+// resetToBatch handles a leader whose log start offset is in the middle of a batch. A batch cannot be split,
+// so the follower's empty log is reset to the batch's base offset. The response is kept, and appended after
+// the reset.
 func (f *follower) resetToBatch(p *Partition, got *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: log begins within a batch")
 	p.extra().firstFetch = &firstFetch{*got, p.replica.Epoch()}

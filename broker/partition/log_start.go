@@ -10,7 +10,12 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// deletions advances log start offsets for DeleteRecords, retention and followers.
+// Records are deleted by advancing a log's start offset with a job.RaiseStart. On a leader, DeleteRecords
+// requests (delete_records.go) and retention cause that. A follower adopts the start offset that its leader
+// reports in fetch responses.
+
+// deletions tracks the outstanding RaiseStart jobs, and the DeleteRecords requests that wait for their
+// results.
 type deletions struct {
 	table   *Table
 	waiting []*deletion   // pending DeleteRecords requests
@@ -26,8 +31,9 @@ type raising struct {
 	jobs int           // results to come
 }
 
-// advanceStart submits a job that advances the log start offset, unless one has
-// already. A log that is being truncated is skipped; its leader repeats the offset.
+// advanceStart submits a job that advances the log start offset to start, unless the log or an outstanding
+// job has reached that offset. It skips a log that is offline or being truncated. The leader's next fetch
+// response tells a follower the offset again.
 func (ds *deletions) advanceStart(p *Partition, start record.Offset, out *Out) {
 	r := ds.raising[p]
 	if start <= max(p.replica.LogStart(), r.to) || p.offline != nil || p.resetting {
@@ -41,8 +47,8 @@ func (ds *deletions) advanceStart(p *Partition, start record.Offset, out *Out) {
 	ds.table.submit(p, job.RaiseStart{Log: p.log(), Start: start, Deleted: p.deletion(start)}, out)
 }
 
-// followStart adopts the leader's log start offset, up to the follower's high
-// watermark.
+// followStart makes a follower adopt its leader's log start offset. It goes no further than the follower's
+// own high watermark, so that the log start offset never exceeds that.
 func (ds *deletions) followStart(p *Partition, out *Out) {
 	if r := &p.replica; r.Following() {
 		ds.advanceStart(p, min(p.leaderStart, r.HighWatermark()), out)
@@ -62,6 +68,8 @@ func (ds *deletions) startAdvanced(j job.RaiseStart, res job.Result, at Moment, 
 	}
 	if res.Err == nil {
 		p.view = res.View
+		// Raised passes the new offset and leader epochs to the replica. If the offset has advanced, tell the
+		// delayed fetches and, on a follower, the fetcher.
 		if p.replica.Raised(res.View.Start(), epochsOf(res.View)) {
 			assert.Reached("partition: records deleted")
 			ds.table.fetches.notify(p, false, at, out)
@@ -81,6 +89,7 @@ func (ds *deletions) startAdvanced(j job.RaiseStart, res job.Result, at Moment, 
 			}
 		}
 	}
+	// Respond to the DeleteRecords requests that now have all their results.
 	ds.check(at, out)
 	if errors.As(res.Err, new(*storage.DamageError)) {
 		ds.table.markOffline(p, res.Err, at, out)

@@ -1,9 +1,14 @@
 package partition
 
-// A corrupt log stays in service while it is repaired; see repairer. If that takes too long it
-// goes offline, and the controller removes it from the ISR and ELR and elects another leader.
-// It returns once it is repaired. Failing that, it is discarded and copied from the leader: see
-// follower.discardCorrupt.
+// This file decides when a partition with a corrupt log goes offline, that is, rejects all requests.
+//
+//   - At first the partition stays in service while the repairer (repair.go) copies the corrupt ranges from
+//     other replicas. Its state is in p.damage().
+//   - If that takes too long, the partition goes offline and reports this to the controller. The controller
+//     removes the replica from the ISR and from the eligible leader replicas (ELR), and elects another leader
+//     if necessary.
+//   - If the repair then succeeds, the partition returns to service. Otherwise the replica discards its log
+//     and fetches all of it from the leader (a recopy); see follower.discardCorrupt.
 
 import (
 	"errors"
@@ -19,11 +24,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// maxFalseAlarms is how many read failures in a row may turn out to have no cause in the files
-// before the log is copied again whole.
+// maxFalseAlarms limits the false alarms in a row: failed reads after which an inspection finds the files
+// intact. Beyond it, a failed read is treated as damage that only a recopy can repair.
 const maxFalseAlarms = 3
 
-// ReadFailed reports an error in reading a region that was being sent.
+// ReadFailed reports that the host could not read the records of a fetch response from their file.
 func (t *Table) ReadFailed(id storage.LogID, err error, at Moment, out *Out) {
 	if p := t.partition(id); p != nil {
 		t.readFailed(p, err, at, out)
@@ -52,9 +57,9 @@ func (t *Table) readFailed(p *Partition, err error, at Moment, out *Out) {
 	}
 }
 
-// reportOffline tells the controller that the log is corrupt. It does nothing before the first assignment,
-// when the partition epoch is -1, or if the log is already repaired. Assign repeats the report for every new
-// partition epoch. For an unclean leader, see resignIfSalvaged.
+// reportOffline tells the controller that the log is corrupt. Assign repeats the report for every new
+// partition epoch. There is no report before the first assignment (partition epoch -1) or once the log is
+// repaired. Nor is there one from the winner of an unclean election; resignIfSalvaged explains that case.
 func (p *Partition) reportOffline(out *Out) {
 	if epoch, d := p.replica.PartitionEpoch(), p.damage(); epoch >= 0 && !d.repaired() && !p.uncleanLeader {
 		d.reportedEpoch = epoch
@@ -62,13 +67,14 @@ func (p *Partition) reportOffline(out *Out) {
 	}
 }
 
-// markOffline takes a partition offline until its log is copied again whole.
+// markOffline gives up repairing ranges of the log, and takes the partition offline until a recopy.
 func (t *Table) markOffline(p *Partition, err error, at Moment, out *Out) {
 	t.repairs.giveUp(p, err, at)
 	t.takeOffline(p, err, at, out)
 }
 
-// takeOffline makes a damaged partition reject all requests with err.
+// takeOffline makes a damaged partition reject all requests with err. Unlike markOffline, it lets a repair
+// continue.
 func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	if p.offline != nil {
 		return
@@ -84,8 +90,9 @@ func (t *Table) takeOffline(p *Partition, err error, at Moment, out *Out) {
 	t.follower.updatePosition(p, at, out)
 }
 
-// mustGoOffline reports whether a partition that is still damaged should stop serving. After a grace period
-// it does if a read has hit the corruption, or if another replica that may be intact can take its place.
+// mustGoOffline reports whether a partition that is still being repaired should go offline now. It never does
+// before d.offlineAt. From then on it does if a read has hit the corruption, or if another replica can take
+// its place.
 func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	d := p.damage()
 	if p.offline != nil || d.repaired() || now < d.offlineAt {
@@ -99,22 +106,22 @@ func (t *Table) mustGoOffline(p *Partition, now clock.Instant) bool {
 	if !ok || !t.MetadataRecent(now) {
 		return false
 	}
-	// The damage may be in uncommitted records that only this leader has. An eligible replica can
-	// then neither supply them nor catch up, but it can lead.
+	// A running member of the ELR can replace a leader whose repair has stalled. This matters if the corrupt
+	// records are uncommitted and only this leader has them: no other replica can supply them or catch up
+	// past them, but one can lead without them.
 	canTakeOver := func(n metadata.NodeID) bool { b := t.brokerOf(p, n); return mayBeIntact(n) && b != nil && b.Active }
-	// Stay in service unless there is a replacement: an in-sync replica that may be intact or, for a leader
-	// whose repair has stalled, a running eligible leader replica that may be.
+	// Stay in service unless the ISR or, in that case, the ELR has a replacement.
 	if !slices.ContainsFunc(state.ISR, mayBeIntact) && !(p.replica.Leading() && d.stalled && slices.ContainsFunc(state.ELR, canTakeOver)) {
 		return false
 	}
 	if p.replica.Leading() {
-		// Followers cannot catch up from it, so waiting for a larger ISR could take for ever.
+		// Followers cannot catch up from a corrupt leader, so it does not wait for the ISR to grow.
 		assert.Reached("partition: corrupt leader hands over")
 		return true
 	}
-	// A corrupt follower does not block replication, so it stays until the ISR can spare it: it is in neither
-	// the ISR nor the ELR, the ISR meets its minimum without it, or the ISR has all replicas and so cannot
-	// grow. Even then it goes offline only if its whole log has to be copied again.
+	// A corrupt follower does not block replication, so it goes offline only if it needs a recopy and the ISR
+	// can spare it. The ISR can if the follower is in neither the ISR nor the ELR (expendable), if the ISR
+	// meets its minimum without it, or if the ISR has all replicas, so that waiting would not enlarge it.
 	spare := p.expendable || len(state.ISR) > int(p.topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
 	return spare && (d.wantsRecopy || d.stalled && !t.canCopyRanges(p))
 }

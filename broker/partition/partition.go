@@ -21,16 +21,25 @@ type Topic struct {
 	Config metadata.TopicConfig
 }
 
+// topic is a Topic with its local replicas.
 type topic struct {
 	Topic
 	partitions []*Partition // by index; nil where this node has no replica
 	open       int          // how many are not nil
 	traffic    telemetry.Traffic
 
+	// The partitions that leader.replication.throttled.replicas and its follower counterpart list for this
+	// broker.
 	leaderThrottled, followerThrottled throttledSet
 }
 
-// A Partition is this broker's replica of one partition.
+// A Partition is this broker's replica of one partition. It combines three parts:
+//
+//   - replica is the replication state: the role, the offsets and the ISR.
+//   - producers is the state of the idempotent and transactional producers.
+//   - view is an immutable view of the log's files, as of the last job result. Reads use it.
+//
+// replica and producers include appends that are still in flight, so they may be ahead of view.
 type Partition struct {
 	topic         *topic
 	replica       replica.Replica
@@ -44,24 +53,25 @@ type Partition struct {
 	index         int32
 	listIndex     int32   // position in isrManager.underReplicated, or -1
 	dirty         bool    // changed since the last checkpoint began
-	fetched       bool    // the fetcher is replicating it
+	fetched       bool    // the broker's fetcher is copying it from a leader
 	uncleanLeader bool    // it has won an unclean election, and is still recovering (KIP-704)
 	expendable    bool    // neither leader nor in the ISR or ELR, so its log may be discarded
 	resetting     bool    // a truncation or reset is outstanding
 	dir           job.Dir // holds the log
 
-	ledISRSize    int16 // in the last assignment, or 0 if another node leads
+	ledISRSize    int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
 	appendedBytes int64 // since the partition was opened
 }
 
-// rareState is allocated on first use, which keeps an idle partition small.
+// rareState holds the fields that most partitions never need. It is allocated on first use, which keeps an
+// idle partition small.
 type rareState struct {
-	firstFetch *firstFetch        // to be appended when the pending reset completes
+	firstFetch *firstFetch        // a fetch response to append once the log has been reset
 	kept       *keptRange         // committed records that the leader lacks, or nil
-	checks     *leadership        // nil until a read arrives without a lease
+	checks     *leadership        // confirmations by other replicas that this broker leads; see confirm.go
 	copied     storage.Compaction // compaction state once the appends in flight are done
 	unflushed  int64              // records appended since flush.messages was last reached
-	backlogEnd record.Offset      // the leader's high watermark when a planned copy began
+	backlogEnd record.Offset      // a rebalance throttles this new replica below this offset; see throttle.go
 
 	queuedMove *move // set while the partition is in mover.queue
 
@@ -91,13 +101,13 @@ func (p *Partition) attrs() []slog.Attr {
 
 // observedState is the part of a replica's state that delayed fetches depend on.
 type observedState struct {
-	readable      record.Offset // by followers, which need not wait for the sync
+	readable      record.Offset // followers may fetch below this offset, even before the sync
 	logEnd        record.Offset
 	highWatermark record.Offset
 	epoch         record.LeaderEpoch
 	leads         bool
 	inSync        bool
-	settled       bool
+	settled       bool                    // the high watermark covers all earlier leader epochs
 	state         metadata.PartitionEpoch // changes with the leader, the ISR and the ELR
 }
 

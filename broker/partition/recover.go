@@ -10,9 +10,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// recover initialises a partition from its recovered log. It restores the high watermark and the producer
-// state from the snapshot in the last checkpoint, and replays the batches after that (rec.After). A log that
-// is damaged, or whose snapshot cannot be decoded, starts offline.
+// This file initialises a partition from the log that the store has recovered at startup.
+//
+// The high watermark and the producer state (package producer) are not stored with every append. Each
+// checkpoint saves them in a snapshot (snapshot.go). The store returns the last snapshot and the headers of
+// the batches that were appended after it (rec.After), and replaying those brings the producer state up to
+// date.
+
+// recover initialises p from its recovered log. If the log is corrupt or its snapshot cannot be decoded, the
+// partition starts offline, and so rejects all requests.
 func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
 	p.view = rec.View
 	state, committed, err := restore(rec.Snapshot, at.Now)
@@ -24,17 +30,19 @@ func (t *Table) recover(p *Partition, rec *storage.RecoveredLog, at Moment, out 
 		t.noteUnallocatedProducers(p)
 	}
 	if err == nil && len(rec.After) > 0 {
-		t.markChanged(p) // so that the next start does not replay these producers as new
+		t.markChanged(p) // a new snapshot keeps the next restart from postponing these producers' expiry
 	}
 	if rec.TailLost {
 		attrs := append(p.attrs(), slog.Int64("offset", int64(rec.View.End())))
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "truncated records that were not synced before a crash", Attrs: attrs})
 	}
-	// The log had an I/O error, and may be intact. The store removes no file while that is so.
+	// The log had an I/O error, and may be intact. Until that is resolved, the store removes no file in this
+	// directory; see directory.filesPinned.
 	if rec.Unread {
 		t.dirOf(p).unreadable = append(t.dirOf(p).unreadable, p)
 	}
-	// A log that an offline salvage has rebuilt may lack committed records, and starts offline.
+	// A log that `pawl recover logs` has rebuilt may lack committed records, and starts offline; see
+	// salvaged.go.
 	if err == nil && p.holdSalvaged(rec, out) {
 		t.repairs.giveUp(p, p.offline, at) // copying ranges cannot repair it
 		return
@@ -87,8 +95,11 @@ func batchOf(b storage.BatchInfo) producer.Batch {
 }
 
 // replay brings a restored producer state up to the log end by applying after, the batches that follow its
-// snapshot. The snapshot may include appends that later failed or were truncated, so the state is first cut
-// back to where after begins.
+// snapshot. committed is the high watermark.
+//
+// The snapshot may include appends that later failed or were truncated, so Cut first undoes everything from
+// the start of after. Compacted then drops the transactions that compaction has resolved. Settled tells the
+// state what is committed; calling it for each batch lets the state discard old batches as it goes.
 func replay(s *producer.State, log storage.View, after []storage.BatchInfo, committed record.Offset, now clock.Instant) {
 	end := log.End()
 	if len(after) > 0 {

@@ -10,6 +10,18 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
+// This file schedules the repair of corrupt local logs. Each such log has a damage record, p.damage(), which
+// lists its suspects: the ranges that may be corrupt.
+//
+//   - A turn (repair_turn.go) inspects one suspect and, if it is corrupt, replaces it with another replica's
+//     batches.
+//   - A pass gives a turn to each suspect of a log. If some remain corrupt, the repair is stalled, and
+//     another pass follows after a backoff.
+//   - If ranges cannot repair the log, it needs a recopy: the replica discards it and fetches all of it from
+//     the leader.
+//
+// The partition stays in service during a short repair. offline.go decides when it must go offline.
+
 const (
 	// offlineDelay is how long a corrupt log may stay in service while it is repaired.
 	offlineDelay = 3 * time.Second
@@ -20,9 +32,8 @@ const (
 	maxRepairBackoff = 10 * time.Second
 )
 
-// repairer restores the damaged ranges of local logs from other replicas. It works on one log at a time,
-// round robin. A turn (repairTurn) handles one suspect range and has one job or request outstanding, which
-// bounds memory and I/O. A pass over a log gives each of its suspect ranges a turn.
+// repairer runs the turns of all corrupt logs, round robin. There is one turn at a time, with one job or
+// request outstanding, which bounds memory and I/O.
 type repairer struct {
 	table   *Table
 	damaged []*Partition // in the order of their turns; some may be dropped or whole again
@@ -53,7 +64,7 @@ func (r *repairer) suspect(p *Partition, s suspect, cause error, at Moment) {
 	d.suspects = addSuspect(d.suspects, s)
 }
 
-// giveUp records damage that no copy of a range can repair.
+// giveUp records damage that only a recopy can repair.
 func (r *repairer) giveUp(p *Partition, cause error, at Moment) {
 	d := r.track(p, cause, at)
 	d.unrepairable, d.wantsRecopy = true, true
@@ -61,7 +72,7 @@ func (r *repairer) giveUp(p *Partition, cause error, at Moment) {
 
 func (r *repairer) nextWake() clock.Instant { return r.wakeAt }
 
-// wake takes logs out of service and back, and starts the next turn.
+// wake reviews every damaged partition, and starts the next turn if none is running.
 func (r *repairer) wake(at Moment, out *Out) {
 	t := r.table
 	if r.turn != nil && at.Now >= r.turn.replyBy {
@@ -85,10 +96,12 @@ func (r *repairer) wake(at Moment, out *Out) {
 	}
 }
 
-// review changes whether a damaged partition is in service, and sets the timer for it.
+// review ends the repair of a partition or takes it offline, if either is due, and schedules the next review.
 func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	t, d := r.table, p.damage()
-	if d.repaired() && p.view.OutOfService() { // the inspections missed what recovery had found
+	// The store found the log corrupt at startup, but the inspections have found nothing to repair. Only a
+	// recopy is left.
+	if d.repaired() && p.view.OutOfService() {
 		t.markOffline(p, d.cause, at, out)
 	}
 	// No damage is left. Finish once no truncation or turn is working on the log, and the controller cannot
@@ -100,7 +113,8 @@ func (r *repairer) review(p *Partition, at Moment, out *Out) {
 	if t.mustGoOffline(p, at.Now) {
 		t.takeOffline(p, d.cause, at, out)
 	}
-	// A salvaged log that has won an unclean election but cannot serve asks for another election.
+	// A log that `pawl recover logs` has rebuilt may have won an unclean election without being allowed to
+	// serve. It then asks for another election.
 	p.resignIfSalvaged(at.Now, out)
 	for _, due := range [...]clock.Instant{at.Now.Add(repairTick), d.offlineAt, d.retryAt} {
 		if due > at.Now {
@@ -132,7 +146,7 @@ func (r *repairer) startTurn(p *Partition, at Moment, out *Out) bool {
 	t, d := r.table, p.damage()
 	turn := &repairTurn{repairer: r, partition: p, damage: d, replyBy: clock.Never}
 	switch {
-	// There is nothing to repair, or a truncation or the end of a move must finish first.
+	// There is nothing to repair, or a truncation or a move to another directory must finish first.
 	case p.resetting || d.repaired() || t.mover.holds(p):
 	// No other replica can be asked for batches.
 	case p.offline != nil && !t.canCopyRanges(p):

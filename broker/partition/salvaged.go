@@ -1,13 +1,19 @@
 package partition
 
-// A salvage (pawl recover logs) rebuilds a corrupt log from what is still readable, and marks it.
-// A marked log may lack committed records. It is offline like a corrupt one, so the controller
-// does not count on it. It returns to service without being copied again:
+// A salvage is the offline command `pawl recover logs`. It rebuilds a corrupt log from what is still
+// readable, so the result may lack committed records. It stores a storage.SalvageMark with the log, which has
+// two flags:
 //
-//   - as a follower, once it has left the ISR and ELR, if it is a prefix of a log that this
-//     replica had and begins no later than the leader's;
-//   - as the leader, if an operator has accepted the loss. Only a sole replica or an unclean
-//     election can make it the leader.
+//   - Prefix: the log has no holes or stale records, and lacks records only at its ends.
+//   - Accepted: an operator has accepted the loss of records.
+//
+// A partition whose log has this mark starts offline, so the controller removes it from the ISR and from the
+// eligible leader replicas (ELR). It can return to service with its log in two ways:
+//
+//   - As a follower, once it has left the ISR and ELR, if Prefix is set and the log starts no later than the
+//     leader's. It then fetches the rest. Otherwise it discards the log like any corrupt one.
+//   - As the leader, if Accepted is set. It can become the leader only as the sole replica or in an unclean
+//     election.
 
 import (
 	"errors"
@@ -32,7 +38,8 @@ type salvagedError struct {
 func (e *salvagedError) Error() string { return e.damage.What }
 func (e *salvagedError) Unwrap() error { return e.damage }
 
-// salvageMark returns the mark of a partition that is offline for no other reason, or the zero value.
+// salvageMark returns the mark of a partition that is offline because it was salvaged. For any other
+// partition it returns the zero value, in which neither flag is set.
 func (p *Partition) salvageMark() storage.SalvageMark {
 	if e := (*salvagedError)(nil); errors.As(p.offline, &e) {
 		return e.SalvageMark
@@ -66,10 +73,13 @@ func (p *Partition) resumeAsLeader(out *Out) {
 // resignEvery paces the elections if every replica's log is salvaged.
 const resignEvery = 2 * time.Second
 
-// resignIfSalvaged handles a salvaged log that has won an unclean election but cannot serve. It reports the
-// log as damaged every resignEvery, so that the controller elects another replica once one is running.
-// Other corrupt logs are not reported: a repair could return them to service while the controller, which
-// would not wait for the lease, elects a second leader.
+// resignIfSalvaged handles a salvaged log that has won an unclean election but may not serve, because its
+// loss is not accepted. It reports the log as corrupt every resignEvery, so that the controller elects
+// another replica as soon as one is running.
+//
+// An unclean leader with any other kind of corruption makes no such report. The controller would replace it
+// without waiting for its lease to expire. If a repair returned it to service meanwhile, two leaders would
+// serve reads.
 func (p *Partition) resignIfSalvaged(now clock.Instant, out *Out) {
 	d := p.damage()
 	if !p.uncleanLeader || !errors.As(p.offline, new(*salvagedError)) {
@@ -85,7 +95,8 @@ func (p *Partition) resignIfSalvaged(now clock.Instant, out *Out) {
 	}
 }
 
-// resumeAsFollower continues a salvaged log instead of discarding it, and reports whether it did.
+// resumeAsFollower returns a salvaged log to service if it can continue from the leader, whose fetch response
+// is got. It reports whether it did.
 func (p *Partition) resumeAsFollower(got *wire.FetchedPartition, out *Out) bool {
 	if !p.salvageMark().Prefix || p.view.Start() > got.LogStart {
 		return false

@@ -10,7 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Transaction markers and the last stable offset.
+// This file appends transaction markers and derives the last stable offset. A transaction is unstable from
+// its first batch until the high watermark has passed its marker. The producer state, p.producers, tracks the
+// unstable transactions and keeps an index of the aborted ones.
 
 // readCommitted is the isolation level that hides open and aborted transactions.
 const readCommitted = 1
@@ -65,8 +67,9 @@ func (pw *partitionWriter) appendMarker(p *Partition, b record.Batch, to waiter,
 		pw.awaitOriginal(p, status.LastMarker, status.LastMarker+1, to, out)
 		return nil
 	}
-	// Decision orders a coordinator's markers for one producer, and is 0 in an administrator's abort. Such
-	// a marker takes the values of the last one, so that it does not fence the coordinator.
+	// A marker's Decision is a number that orders a coordinator's markers for one producer. It is 0 if an
+	// administrator aborts the transaction. Such a marker is given the coordinator epoch and Decision of the
+	// producer's last marker, so that the coordinator's next one is not rejected as stale.
 	if info.Marker.Decision == 0 {
 		info.Marker.CoordinatorEpoch, info.Marker.Decision = status.CoordinatorEpoch, status.Decision
 	}

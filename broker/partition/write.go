@@ -14,11 +14,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// partitionWriter submits appends and acknowledges them to their waiters. The replica knows a waiter only by
-// its ticket, an index into waiters, which it returns with the outcome of the append.
+// partitionWriter submits appends to the disk and handles their results.
 //
-// An append to a leader with followers may have two results: an early one when its batches are readable
-// (written), and the final one when they are synced or have failed (synced).
+// An append has a final result when its batches are synced or have failed (synced). On a leader with
+// followers it may first have an early result, when the batches are readable (written), so that followers can
+// fetch them during the sync.
+//
+// On a leader, each append has a waiter, which is acknowledged when the batch is synced or committed. The
+// replica decides when that is. It knows the waiter only by its ticket, an index into waiters.
 type partitionWriter struct {
 	table   *Table
 	waiters []waiter         // by ticket
@@ -157,8 +160,9 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 	case res.Err == nil:
 		p.advanceView(res.View)
 		p.replica.Written(at.Now, &ro)
-	// The append has failed. Rejected rolls back the log end offset and returns it, and the producer state is
-	// truncated to match. On a leader, Rollback also makes new producers retry their first batch.
+	// The append has failed. Rejected rolls back the log end offset and returns it, and Cut undoes the lost
+	// batches in the producer state. A leader uses Rollback instead, which also makes a producer that has
+	// lost its first batch retry that one before any other.
 	case j.Fetched:
 		p.producers.Cut(p.replica.Rejected(res.Err, at.Now.Add(spaceRetry), &ro))
 	default:
@@ -178,15 +182,16 @@ func (pw *partitionWriter) synced(j job.Append, res job.Result, at Moment, out *
 	}
 }
 
-// Records get the node's wall time while it is within these bounds of the cluster time. Records
-// dated too early expire early, and one dated too late holds up retention.
+// The cluster time is the wall time that the controller derives from the clocks of all brokers. Appends are
+// dated with the node's own clock while that is within these bounds of the cluster time, and otherwise with
+// the cluster time. Records that are dated too early would expire early, and one that is dated too late would
+// hold up retention.
 const (
 	maxClockLagMillis  = 1000
 	maxClockLeadMillis = 60 * 60 * 1000
 )
 
-// appendTime is the time given to what is appended now. m.Cluster is the wall time that the cluster agrees
-// on, or 0 if it is unknown.
+// appendTime returns the time with which to date an append. m.Cluster is 0 if the cluster time is unknown.
 func appendTime(m Moment) record.Timestamp {
 	if m.Wall < m.Cluster-maxClockLagMillis || m.Cluster > 0 && m.Wall > m.Cluster+maxClockLeadMillis {
 		return m.Cluster
@@ -194,10 +199,12 @@ func appendTime(m Moment) record.Timestamp {
 	return m.Wall
 }
 
-// newWrite prepares the append of batches that the replica has just accepted. On a follower, source is the
-// compaction state of the leader's log; on a leader it is zero.
+// newWrite prepares the append of batches that the replica has just accepted.
 //
-// newWrite also updates p.rare.copied, the compaction state that the log will have after this append.
+// A storage.Compaction records how far a log has been compacted. A follower that copies compacted batches
+// inherits that state from source, the state of the leader's log; on a leader, source is zero. p.view shows
+// the result only after the append, so newWrite computes it in advance and keeps it in p.rare.copied for
+// Partition.compaction.
 func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	cfg := &p.topic.Config
 	from, to := batches[0].BaseOffset(), p.replica.LogEnd()
@@ -215,7 +222,8 @@ func (pw *partitionWriter) newWrite(p *Partition, batches []record.Batch, source
 		Log: p.log(), Batches: batches, SegmentBytes: cfg.SegmentBytes, Source: source,
 		PageCache: cfg.PageCache && pw.deferFlush(p, int64(to-from), at), AppendTime: record.NoTimestamp, Now: appendTime(at),
 	}
-	// Releases below this feature level cannot read a journal that omits the batches.
+	// An append that is acknowledged from the page cache need not be copied to the store's journal. That
+	// requires a feature level, because older releases cannot read a journal that omits the batches.
 	w.SkipJournal = w.PageCache && pw.table.image.FeatureLevel() >= metadata.LevelCompatibility
 	if pw.table.cleanupEnabled() { // segment.ms needs the feature level of retention
 		w.SegmentMillis, w.JitterMillis = cleanup.SegmentMillis(cfg), cfg.SegmentJitterMillis

@@ -18,7 +18,10 @@ const (
 	incident = 1 << 30
 )
 
-// incidentDetector finds rare events that have become more frequent.
+// incidentDetector finds rare events (incidents), such as I/O errors or crashes, that have become more
+// frequent. It keeps a recent and a long-term count. Each incident adds to both, and both decay
+// exponentially, the recent one faster. The score is by how much the recent count exceeds what the long-term
+// one explains.
 type incidentDetector struct {
 	// Counts that decay with the time constants recentMemory and baselineMemory.
 	recent, longTerm int64
@@ -29,9 +32,11 @@ func (d *incidentDetector) add() {
 	d.recent, d.longTerm = min(d.recent+incident, maxValue), min(d.longTerm+incident, maxValue)
 }
 
-// usual returns the value of recent that the older incidents would explain. At a steady rate, each count
-// settles at the rate times its time constant. So longTerm-recent, which leaves out a current burst, is the
-// rate times the difference of the two constants.
+// usual returns the value that recent would have at the long-term rate of incidents.
+//
+// At a steady rate, each count settles at that rate times its time constant. The rate is therefore
+// longTerm-recent divided by the difference of the two constants. Using the difference also leaves out a
+// current burst, which has raised both counts alike.
 func (d *incidentDetector) usual() int64 {
 	return mulDiv(max(d.longTerm-d.recent, 0), recentMemory, baselineMemory-recentMemory)
 }

@@ -11,16 +11,21 @@ import (
 // maxLinks bounds the peers with a baseline.
 const maxLinks = 128
 
-// linkDetector finds links that are slower than they used to be at the same traffic, while the rest of the
-// network is not. Both ends measure a link, and one reports it. A percent is a link's latency relative to
-// its baseline.
+// linkDetector finds network links to peers that have become slow while the rest of the network has not. It
+// works with percents, that is, with round-trip times relative to each link's baseline.
+//
+// A node's best link is the one with the lowest percent. If even that is slow, the fault is in the node or in
+// the whole network. Nodes exchange the percents of their best links, and the median is taken as the slowdown
+// of the whole network. A link's score is its percent divided by that slowdown.
+//
+// Both ends measure a link, but only one reports it, so that one fault raises one warning.
 type linkDetector struct {
 	links []*link // sorted by peer
 	bytes int64   // cumulative client and replication traffic of the node
 
 	best         int64 // the lowest percent of the node's links
-	peersPercent int64 // the median of every node's best
-	worst        *link // of those that this node reports
+	peersPercent int64 // the slowdown of the whole network, or 0 if it is unknown
+	worst        *link // the slowest link that this node reports
 
 	// anyLink fires if the slowest link that this node reports is slow, and allLinks if even its best is.
 	anyLink, allLinks Trigger
@@ -109,8 +114,9 @@ func (d *linkDetector) networkPercent(peers []Summary) int64 {
 	return lowerMedian(percents)
 }
 
-// reports says whether this end reports a link. That is the end whose other links are
-// clearly slow too, or else the one with the lower id.
+// reports says whether this node, and not the peer, reports the link between them. If the best link of one
+// end is clearly slower than that of the other, that end is the likely cause and reports it. Otherwise the
+// end with the lower id does.
 func (d *linkDetector) reports(self, peer metadata.NodeID, peers []Summary) bool {
 	i := slices.IndexFunc(peers, func(s Summary) bool { return s.Node == peer })
 	if i < 0 || peers[i].BestLink <= 0 {

@@ -1,9 +1,21 @@
 // Package predict warns of failures from the history of one node's telemetry. It is
 // deterministic and uses only integers, so the simulator runs it unchanged.
 //
-// Time is divided into windows. In each, a detector reduces its measurements to a score,
-// and a Trigger turns the scores into a warning. Scores do not depend on thresholds, so
-// an evaluation can try many thresholds on one run. docs/prediction.md has the models.
+// Time is divided into windows of equal length, which are the unit of every duration in the models. In each
+// window, a detector reduces its measurements to one number, its score, or to NoScore if it has measured
+// nothing. A Trigger fires, and so raises a warning, when the scores stay beyond a threshold. Scores do not
+// depend on thresholds, so an evaluation can try many thresholds on one run.
+//
+// The files share these terms:
+//
+//   - A baseline is the usual latency of a disk or link at a given throughput, learned from the node's own
+//     history. A percent is a latency relative to its baseline, so 100 is normal.
+//   - An eta is the number of windows until a forecast failure, or Never.
+//   - A rate is an amount per window, in fixed point: the constant unit stands for 1. It is not used for
+//     forecasts during its warmup, which is its first few windows.
+//   - A memory, such as slowMemory, is the time constant of a moving average, in windows.
+//
+// docs/prediction.md has the models.
 package predict
 
 import (
@@ -42,9 +54,8 @@ type Commit struct {
 	Offset       int64
 }
 
-// Summary is what other nodes compare themselves with. Each value is a latency in percent of the node's
-// baseline at the same load, or 0 if there is no recent measurement. The baseline is the usual latency, which
-// each node learns from its own history.
+// Summary is what a node tells its peers, so that they can tell a local slowdown from a general one. Each
+// value is a latency in percent of the node's baseline, or 0 if there is no recent measurement.
 type Summary struct {
 	Node     metadata.NodeID `json:"node"`
 	Disk     int64           `json:"disk,omitempty"`      // the median of its data directories

@@ -9,12 +9,18 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// spaceForecaster forecasts when the free space of each data directory falls to the disk reserve, where
-// writes stop. It projects each tracked log under its retention limits. Compacted and nearly empty logs are
-// not tracked: together with all other files, they are projected at their net growth.
+// spaceForecaster forecasts when each data directory will be full, that is, when its free space falls to the
+// disk reserve and writes stop. It divides the used space in two:
 //
-// The rates of the logs and the write history belong to the node, so they stay valid when a replica moves to
-// another directory.
+//   - The tracked logs are all but the compacted and the nearly empty ones. Each gets a logModel, which
+//     projects its size from its write rate and its retention limits.
+//   - Everything else, called other, is projected at the rate at which it has been growing.
+//
+// The eta is the first window in which the growth of both exceeds the usable space.
+//
+// The write rates and the write history, which tells when the present records will expire, are kept here for
+// the whole node. They thus stay valid when a replica moves to another directory. The rest of the state is in
+// each directory's dirSpace.
 type spaceForecaster struct {
 	logs    map[logKey]*logRate
 	round   int64 // counts the calls of measureLogs
@@ -27,15 +33,16 @@ type dirSpace struct {
 	// other is the growth of everything but the tracked logs: compacted logs and other files.
 	other   steadyRate
 	trigger Trigger
-	full    bool // now, which may be later than the latest forecast
+	full    bool // the disk is full now; setFull updates this between windows
 
 	// The latest measurement. totalBytes is 0 before the first.
 	otherBytes, totalBytes   int64
 	replicas, futureReplicas int
 
-	// The latest forecast.
-	eta, usableBytes, writeRate int64 // windows until full; free bytes above the reserve; of the tracked logs
-	growthBytes                 int64 // over span
+	// The latest forecast. eta is the windows until the disk is full, usableBytes the free space above the
+	// reserve, and writeRate the sum of the rates of the tracked logs.
+	eta, usableBytes, writeRate int64
+	growthBytes                 int64 // the net growth during the next span() windows
 	wasFull                     bool  // full at the time of the forecast
 	fastestTopic                string
 }
@@ -45,8 +52,8 @@ type dirLogs struct {
 	models          []logModel
 	size, writeRate int64 // sums over models
 
-	// The topic of the last log added and the fastest growing one so far, each with the bytes that it will
-	// gain in slowMemory windows.
+	// topic is that of the last log added, and fastestTopic the one that grows most so far. topicGrowth and
+	// mostGrowth are the bytes that each will gain in the next slowMemory windows.
 	topic, fastestTopic     string
 	topicGrowth, mostGrowth int64
 }
@@ -132,8 +139,8 @@ func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition
 		logs[p.Dir].add(p.Topic, m)
 	}
 	f.history.add(written)
-	// Forget the logs that are gone. That waits for the warmup, by when the logs whose rates were restored
-	// after a restart are open.
+	// Forget the logs that are gone, except in the first windows after a start. A log whose rate was restored
+	// from the saved state may not be open yet.
 	if f.round > warmup {
 		maps.DeleteFunc(f.logs, func(_ logKey, l *logRate) bool { return l.round != f.round })
 	}
@@ -143,8 +150,9 @@ func (f *spaceForecaster) measureLogs(w window, partitions []telemetry.Partition
 // measure takes the space of a directory. wasMoving says whether any replica of the node was
 // moving when the window began.
 func (d *dirSpace) measure(w window, dir *telemetry.Dir, logs *dirLogs, wasMoving bool) {
-	// The other files take the total less the free space and the tracked logs. Only changes of otherBytes
-	// matter, so it leaves out the total, which shrinks on pooled storage when other volumes grow.
+	// The size of the other files is the total less the free space and the tracked logs. Only its changes
+	// matter, so otherBytes omits the total. On pooled storage the total shrinks when other volumes grow, and
+	// that then counts as growth too.
 	otherBytes := -dir.FreeBytes - logs.size
 	// A volume that has grown by over a quarter was resized, so the jump in its free space is no trend.
 	enlarged := dir.TotalBytes-d.totalBytes > d.totalBytes/4

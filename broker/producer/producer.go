@@ -3,6 +3,12 @@
 // ones. It is a pure state machine that can be rebuilt from the log's batch headers
 // and markers.
 //
+// A batch is added when its append begins, so the state includes batches that a truncation may yet remove. A
+// batch is committed once it is below the partition's high watermark, which the caller passes to
+// State.Settled. The state keeps every uncommitted batch, so that it can follow a truncation without reading
+// the log. Of a producer's committed batches it needs only the last Window, and dropping the older ones is
+// called trimming.
+//
 // Sources: KIP-98 (idempotence and transactions), KIP-360 (unknown producers),
 // KAFKA-15591 (first sequence in a new partition).
 package producer
@@ -61,18 +67,18 @@ type written struct {
 	appendTime record.Timestamp // as in Batch; snapshots do not keep it
 }
 
-// entry is one producer.
+// entry is the state of one producer: its recent data batches and transaction markers.
 //
-// Invariant: batches and markers ascend by offset, and are not both empty. They hold
-// the last Window committed batches, the last committed marker, and all later ones.
+// Invariant: batches and markers ascend by offset, and are not both empty. They hold at least the last Window
+// committed batches, the last committed marker, and everything uncommitted.
 type entry struct {
 	batches []written
 	markers []marker
-	seen    clock.Instant // when it last wrote, or when it was recovered
-	trimmed bool          // older batches may be in the log
+	seen    clock.Instant // monotonic time of the last write, or of the restart if it has not written since
+	trimmed bool          // the log may have older batches of this producer than those above
 
-	restored  bool             // lastWrite comes from a snapshot, and seen is only the time of recovery
-	lastWrite record.Timestamp // wall time of the last write; 0 until Date is called
+	restored  bool             // lastWrite comes from a snapshot, and the producer has not written since
+	lastWrite record.Timestamp // wall time of the last write, which snapshots keep; 0 until Date sets it
 }
 
 // last returns the producer's last data batch. If it has none or e is nil, the epoch and sequences are -1.
@@ -97,20 +103,20 @@ func (e *entry) below(end record.Offset) ([]written, []marker) {
 	return batches, markers
 }
 
-// State is the producers of one partition.
-//
-// Invariant: no producer is in both maps.
+// State is the producers of one partition. Those with a batch or marker in the log are in producers. Those
+// whose only batches were rejected are in refused, so that they cannot skip the rejected ones. No producer is
+// in both.
 type State struct {
 	producers map[record.ProducerID]*entry
-	refused   map[record.ProducerID]refusal // see Refused; not persisted, as requests do not outlive the process
+	refused   map[record.ProducerID]refusal // not in snapshots, because no request outlives the process
 	txns      *transactions                 // nil until the first transactional batch
-	settled   record.Offset                 // the high watermark
+	settled   record.Offset                 // the high watermark, as last passed to Settled
 }
 
 // Len is how many producers are known.
 func (s *State) Len() int { return len(s.producers) }
 
-// Add records a batch that is being appended. Cut can undo it until Settled reports it as committed.
+// Add records a batch that is being appended. Cut can undo it as long as it is not committed.
 func (s *State) Add(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer {
 		return
@@ -143,23 +149,23 @@ func (s *State) Add(b Batch, now clock.Instant) {
 	}
 }
 
-// Settled records that everything below end is committed.
+// Settled sets the high watermark: everything below end is committed. A lower value than before is ignored.
 func (s *State) Settled(end record.Offset) {
 	if s.settled = max(s.settled, end); s.txns != nil {
 		s.txns.settle(s.settled)
 	}
 }
 
-// Trim drops every producer's committed batches beyond the last Window. Without it, a producer's batches
-// are trimmed only when it writes.
+// Trim trims all producers. Add trims only the producer that writes, so an idle one keeps batches that have
+// been committed since its last write.
 func (s *State) Trim() {
 	for _, e := range s.producers { //pawl:unordered each by itself
 		e.trim(s.settled)
 	}
 }
 
-// trim keeps the last Window batches and the last marker below the high watermark, settled, and everything
-// above it. Older ones are not needed even if the uncommitted records are truncated.
+// trim drops the committed batches except the last Window, and the committed markers except the last. settled
+// is the high watermark. What remains suffices even if all uncommitted records are truncated.
 func (e *entry) trim(settled record.Offset) {
 	// n counts the committed batches.
 	n := 0
@@ -175,8 +181,9 @@ func (e *entry) trim(settled record.Offset) {
 	}
 }
 
-// Exact reports whether Cut(end) would give exactly the state of a log that ends at end. It would not if
-// batches that belong to that state were already trimmed. The state must then be rebuilt from the log.
+// Exact reports whether Cut(end) would give exactly the state of a log that ends at end. It would not if that
+// state needs batches that were already trimmed. The caller must then rebuild the state from the log instead
+// of calling Cut.
 func (s *State) Exact(end record.Offset) bool {
 	for _, e := range s.producers { //pawl:unordered all are looked at
 		// The producer would be left with fewer than Window batches, although the log may have older ones.
@@ -184,7 +191,8 @@ func (s *State) Exact(end record.Offset) bool {
 			return false
 		}
 	}
-	// A truncation below the high watermark could reopen transactions that are no longer tracked.
+	// A transaction is forgotten once its marker is committed, so Cut could not reopen it after a truncation
+	// below the high watermark.
 	return s.txns == nil || end >= s.settled
 }
 

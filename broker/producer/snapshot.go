@@ -17,8 +17,11 @@ import (
 // ErrSnapshot means that bytes are not a snapshot of a State.
 var ErrSnapshot = errors.New("corrupt producer snapshot")
 
-// A snapshot has the lowest version that can hold its state, so a new version
-// appears only once the feature level allows it. storage/FORMAT.md has the layout.
+// A snapshot is an encoded State, which checkpoints save so that a restart need not read the whole log.
+// storage/FORMAT.md has the layout.
+//
+// It is written in the lowest version that can hold the state. The newer kinds of state arise only once the
+// cluster's feature level allows them, so until then older releases can read every snapshot.
 const (
 	snapshotVersion      = 1
 	datedVersion         = 2 // adds the time of each producer's last write

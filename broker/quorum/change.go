@@ -11,10 +11,23 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// The leader proposes one membership change at a time, and the next once that is applied. In
-// order of priority it writes its term marker (terms.go), removes superseded incarnations (the
-// former identities of nodes that have a new data directory), demotes voters,
-// promotes learners that have caught up, and adds joining nodes as learners.
+// This file changes the quorum's membership. The leader proposes one change at a time, and the next once that
+// is applied.
+//
+// A member is a voter or an observer (in raft's terms, a learner). Separately, the log may assign a node a
+// role, voter or observer, which says what the member is to become. AddVoter and RemoveVoter assign roles.
+// Without one, the configured controllers are to vote.
+//
+// A node that returns with a new data directory joins as another member, so for a while it is listed twice.
+// Its old incarnation is then superseded. A member is active if it was heard from within an election timeout.
+//
+// Whenever no change is in progress, the leader makes the first of these that is due (reconcile):
+//
+//   - Write its term marker, an entry by which forks are detected (terms.go). It changes no member.
+//   - Remove a superseded incarnation.
+//   - Demote a voter that has the observer role.
+//   - Promote an observer that is to vote and has caught up.
+//   - Add a node that has asked to join, as an observer.
 
 var (
 	// ErrChanging means that another membership change is in progress. It is retriable.
@@ -121,10 +134,6 @@ func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
 }
 
 // reconfigurer proposes the leader's membership changes, and applies committed ones on every node.
-//
-// A member is identified by its raft id, which combines the node id with the incarnation of its data
-// directory. An observer is a learner in raft's terms. A node's role, voter or observer, is recorded in the
-// log, and says what the leader is to make of it.
 type reconfigurer struct {
 	self      *localNode
 	proposals *proposals
@@ -187,12 +196,13 @@ func (r *reconfigurer) reconcile(out *Out) bool {
 	return false
 }
 
-// removeSuperseded removes an old incarnation of a node whose new one is active. If the old
-// one is a voter, the new one must have caught up. The removal precedes the promotion, because
-// an additional voter that has lost its disk would only enlarge the majority.
+// removeSuperseded removes the old incarnation of a node once its new one is active. If the old one is a
+// voter, the new one must also have caught up, and is promoted afterwards. In the other order, the dead
+// incarnation would count as an additional voter and enlarge the majority.
 //
-// A join request may have been delayed for long. So if the old incarnation is active and the
-// new one is not, the new one is removed. If it is alive, it joins again.
+// The incarnation that joined last need not be the live one, because a join request can be delayed for long.
+// So if the old one is active and the new one is not, the new one is removed. If it is alive after all, it
+// joins again.
 func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
 	if !r.superseded { // this runs after every message
 		return change{}, false

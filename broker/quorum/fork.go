@@ -9,10 +9,16 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// A majority that has lost entries can commit others in their place. Raft would not
-// notice, so a node compares term histories (terms.go) before it follows a leader or
-// votes for a candidate. Vote requests and a leader's first appends carry the history,
-// so an election takes no extra round trip. Otherwise the node sends a query.
+// If a majority of the voters is restored from old copies of their files, it can commit new entries at
+// indexes where other entries were already committed. That is a fork. Raft would not notice, because the new
+// entries may have the same terms as the old ones.
+//
+// So a node compares logs before it follows a leader or votes for a candidate. It uses a logSummary
+// (terms.go), which has a log's applied and last positions, and its term history: where each term began, and
+// which process led it. Vote requests and a leader's first appends carry the summary, so an election takes no
+// extra round trip. If the summary is missing, the node asks for it with a query (query.go).
+//
+// A leader that has passed the comparison is verified, and is not compared again in that term.
 
 // Fork reports that a leader has committed entries that contradict this node's. The
 // node then takes no part in the quorum, and saves no entries.
@@ -53,14 +59,14 @@ type leaderSession struct{ id, term, nonce uint64 }
 // maxVerified leaves room for deposed leaders that still send heartbeats.
 const maxVerified = 4
 
-// contradicts reports whether another node's log and this one's cannot belong to one
-// history. The result does not depend on how old the summary is.
+// contradicts reports whether the two logs differ in entries that both nodes have applied, which proves a
+// fork. Applied entries never change, so an old summary is as good as a new one.
 func (f *forkDetector) contradicts(other *logSummary) bool {
 	return !f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.applied.index))
 }
 
-// keepsCommitted reports whether another node's log has no other entry in the place of
-// one that this node knows to be committed.
+// keepsCommitted reports whether the other log agrees with this node's applied entries, as far as it reaches.
+// Unlike contradicts, it also compares the other node's uncommitted entries.
 func (f *forkDetector) keepsCommitted(other *logSummary) bool {
 	return f.self.summary().terms.agrees(other.terms, min(uint64(f.self.applied), other.last.index))
 }
@@ -102,8 +108,8 @@ func (f *forkDetector) isVerified(m Message) bool {
 	return slices.Contains(f.verified, leader)
 }
 
-// checkLeader compares this node's log with that in a leader's response to a query, and either accepts the
-// leader or records a fork.
+// checkLeader handles a leader's response to a query. If r.forked is not set, it tries to verify the leader.
+// Otherwise the leader's log contradicts this one, and it records a fork unless that leader can be ignored.
 func (f *forkDetector) checkLeader(r *response, out *Out) {
 	if !r.forked {
 		f.verify(leaderSession{r.id, r.term, r.nonce}, r.log)
@@ -120,9 +126,9 @@ func (f *forkDetector) checkLeader(r *response, out *Out) {
 		f.self.warn(nodeOf(r.id), warnMinorityFork, out)
 		return
 	}
-	// Also ignore it if it has the same voters and this node has another working leader. The two cannot both
-	// keep a majority. The one without steps down within an election timeout, and its side then finds the
-	// fork.
+	// Also ignore it if it has the same voters and this node has another working leader. Two leaders cannot
+	// both keep a majority of the same voters. The one that lacks it steps down within an election timeout,
+	// and its followers then find the fork.
 	if len(others) == 0 && len(r.voters) == len(voters) && f.election.hasLeaderOtherThan(r.id) {
 		return
 	}

@@ -7,14 +7,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// Outsiders tracks the nodes that belong to another quorum than this node, or to none. It finds voters that
-// have returned with empty data directories, and a rebuilt quorum that supersedes this node's. A rebuilt
-// quorum is one that `pawl recover quorum` has created; its id has a Generation above 0. A log that ends at
-// bootstrapIndex has no entries.
+// Outsiders tracks the nodes that belong to another quorum than this node, or to none. It detects two
+// situations:
 //
-// Such nodes may have no reason to send each other anything, so Outsiders sends notices. Like every message,
-// a notice tells the receiver the id of the sender's quorum. It is a msgCommit with term 0, which every
-// release reads and ignores. Its index is 1 if the sender's quorum has lost its majority.
+//   - A Loss: voters have returned with empty data directories, and so under new raft ids, and there is no
+//     leader to make them voters again. If they are half of the voters or more, no leader can ever be
+//     elected.
+//   - A Successor: an operator has ended such a loss with `pawl recover quorum`, which rebuilds the quorum
+//     from one node's log (rebuild.go). The id of a rebuilt quorum has a Generation above 0, and supersedes
+//     the old id. Nodes of the old quorum must discard their logs and join the new one.
+//
+// Raft sends nothing between different quorums, so Outsiders spreads both facts in notices. Like every
+// message, a notice carries the id of the sender's quorum. It is encoded as a msgCommit with term 0, which
+// older releases can read and ignore. Its index is 1 if the sender's quorum has lost its majority, and
+// otherwise 0.
 type Outsiders struct {
 	quorum     *Quorum
 	seen       []outsider // at most one per node
@@ -22,7 +28,8 @@ type Outsiders struct {
 	announceAt clock.Instant // when the next notices are due
 }
 
-// outsider describes the latest message of a node outside the quorum.
+// outsider describes the latest message of a node outside the quorum: the sender's raft id, its quorum, and
+// the time of arrival.
 type outsider struct {
 	id     uint64
 	quorum ID
@@ -63,8 +70,9 @@ func (o *Outsiders) Observe(m Message, now clock.Instant) []Message {
 	o.record(m, now)
 	asksToJoin := m.control != nil && m.control.kind == msgJoin
 	switch {
-	// This node has saved JoinRecords and restarted, and has no log yet. The restart has lost the address of
-	// the member that they name, so ask the sender too.
+	// This node is joining the sender's rebuilt quorum: it has saved Successor.JoinRecords and restarted, and
+	// has no entries yet. It may no longer know the address of the member that those records name, so it
+	// sends its join requests to the sender too.
 	case theirs == q.ID() && theirs.Generation() > 0 && q.self.lastIndex() == bootstrapIndex:
 		o.addContact(m.From)
 	case theirs == q.ID() || theirs == 0: // the sender has no other quorum
@@ -169,11 +177,13 @@ func (s *Successor) JoinRecords() [][]byte {
 // Loss reports that voters have returned with empty data directories, and that there is no
 // leader to promote them again.
 type Loss struct {
-	// Survivor still has the quorum's log. It is this node, or one that has sent a notice.
+	// Survivor is a node that still has the quorum's log: this node, or one that has sent it a notice.
 	Survivor NodeID
-	// Majority means that the other voters are too few to elect a leader.
+	// Majority means that the majority is lost: the voters that still have their data are too few to elect a
+	// leader.
 	Majority bool
-	// Empty lists those voters, and Voters all. Only the survivor knows them.
+	// Empty lists the voters that have returned empty, and Voters all voters. Both are set only on the
+	// survivor.
 	Empty, Voters []NodeID
 }
 

@@ -7,15 +7,25 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A query asks a node for its term and a summary of its log. Every node responds, also
-// one that is recovering or belongs to no quorum. A leader relays queries to the other
-// voters, and their responses back, since a node that was away may not know their
-// addresses.
+// A query asks a node for its term and a summary of its log. A restarted node sends queries to learn what its
+// own files may have lost (recovery.go). A follower sends one to check that a leader's log does not
+// contradict its own, which would be a fork (fork.go).
+//
+// Every node responds, even one that is recovering or belongs to no quorum. A node that was away may not know
+// the addresses of the current voters, so a leader relays its queries to them, and their responses back.
+//
+// A query carries the nonce of its process, and the response echoes it, so that a response to an earlier
+// process is ignored. The nonce is even, and its low bit marks a late query: one that was sent at least two
+// election timeouts after the start. By then, elections and commits that rely on something this node has
+// forgotten are over, so recovery can do with fewer responses.
+//
+// Older releases cannot read queries. A node therefore sends none until its own log or a peer's message shows
+// that the cluster's feature level allows them.
 
 // session is what identifies this process to other nodes.
 type session struct {
-	// nonce is a random number that tells this process from the node's earlier ones. It is even (see
-	// recovery.query), or 0 until every member is known to understand queries.
+	// nonce is a random even number that tells this process from the node's earlier ones. It is 0 until
+	// queries are allowed.
 	nonce uint64
 	// marksTerms is set once this node's own log has reached the feature level of queries. As leader, the
 	// node then writes its nonce to the log in a term marker (terms.go).
@@ -61,7 +71,6 @@ type response struct {
 // query asks a node, and through it the voters in relayTo if it is the leader.
 func (r *recovery) query(to NodeID, relayTo []NodeID, out *Out) {
 	c := &control{kind: msgQuery, id: r.self.id, nonce: r.self.session.nonce, voters: relayTo}
-	// The nonce is even, so its low bit can mark a late query. The response echoes it.
 	if r.late {
 		c.nonce++
 	}

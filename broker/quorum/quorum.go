@@ -20,6 +20,17 @@
 // (Kafka's observers). The leader adds nodes that ask to join, promotes configured controllers
 // once they have caught up, and makes one membership change at a time (change.go).
 //
+// The files share these terms:
+//
+//   - An incarnation is a random number that a node draws for each new data directory. A member is known to
+//     raft by its raft id, which combines the node id and the incarnation. A node that has lost its disk thus
+//     returns as another member.
+//   - The quorum id tells quorums apart, and is in every message. It is normally the raft id of the founder,
+//     the node that bootstrapped the quorum. A new quorum's log has only a snapshot, at bootstrapIndex.
+//   - A Save is one write of records to this node's disk.
+//   - A control message is one of pawl's own, as opposed to one of raft's.
+//   - A ticket is the id by which the caller recognizes the outcome of a proposal or read.
+//
 // A sole voter bootstraps and wins on its first Woken, with one Save, and never steps down.
 // While it is the only member it needs no timer.
 //

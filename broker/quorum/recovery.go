@@ -22,15 +22,18 @@ import (
 //  3. Until its log has caught up with the best log in the responses, it neither
 //     campaigns nor votes for a candidate that is behind that log.
 //
-// With five or more voters, one that has not responded may still be collecting a majority
-// that includes a forgotten vote or acknowledgement. So unless all voters have
-// responded, only queries sent two election timeouts after the start count. By then
-// that node has given up, unless its process was paused.
+// A query (query.go) asks a node for its term and the position of its log. The best log is the most up to
+// date one by raft's rule. A voter that has not responded is absent.
+//
+// With five or more voters, an absent one may still be collecting a majority that includes a vote or
+// acknowledgement which this node has forgotten. It gives up within two election timeouts, unless its process
+// is paused. A query that is sent that long after this node's start is late, and so is its response; the
+// others are early. Unless all voters have responded, step 1 counts only late responses.
 //
 // Steps 1 and 3 each end after Config.RecoveryWait, because an absent node may never return.
 //
-// This is the recovery protocol of Viewstamped Replication, except that recovering nodes
-// respond too. That lets all nodes restart at once, and is safe while one has lost data.
+// This is the recovery protocol of Viewstamped Replication, except that recovering nodes respond too. That
+// lets all nodes restart at once, and is safe as long as only one of them has lost data.
 
 type recoveryPhase uint8
 
@@ -53,25 +56,25 @@ type recovery struct {
 	// blockedAt is when this recovery became the only obstacle to forming a majority, or clock.Never.
 	blockedAt clock.Instant
 
-	// held is the latest message of a leader that could not go to raft. It is tried again
-	// when release is set, so that the node need not wait for the next heartbeat.
+	// held is the latest message of a leader that admit has kept from raft. release is set when a response
+	// arrives or step 1 ends. The message is then tried again, so that the node need not wait for the next
+	// heartbeat.
 	held      *Message
 	release   bool
 	queryFrom clock.Instant // when a held message may cause the next query
 }
 
-// add stores a node's latest response. A response is late if its query was sent two election timeouts after
-// the start, and otherwise early.
+// add stores a node's latest response.
 func (r *recovery) add(next response) {
 	at := slices.IndexFunc(r.responses, func(old response) bool { return nodeOf(old.id) == nodeOf(next.id) })
 	switch {
 	case r.phase == recovered:
 	case at >= 0:
 		old := r.responses[at]
-		// Every late response has all entries that this node may have helped to commit. So of two late ones
-		// from the same data directory, keep the shorter log, which is easier to catch up with. Never replace
-		// the log of a late response with that of an early one, which may lack an entry that was committed
-		// afterwards with an acknowledgement that this node has forgotten.
+		// Decide which log end to keep, since step 3 must catch up with it. Any late response covers all
+		// entries that this node may have helped to commit, so of two late ones the shorter log suffices. An
+		// early response may lack such an entry, so it never replaces the log end of a late one. Both rules
+		// apply only to responses from the same data directory and quorum.
 		if old.id == next.id && old.quorum == next.quorum && old.late && (!next.late || old.log.last.before(next.log.last)) {
 			next.log = &logSummary{applied: next.log.applied, last: old.log.last}
 		}
@@ -96,10 +99,11 @@ func (r *recovery) isQuerying() bool { return r.phase == querying && r.self.sess
 // Recovering reports whether this node depends on other voters because it has restarted.
 func (q *Quorum) Recovering() bool { return q.recovery.isQuerying() || q.recovery.phase == catchingUp }
 
-// responseSummary combines the responses with this node's own state.
+// responseSummary combines the responses with this node's own state. The newest membership is that of the
+// node that has applied the most entries.
 type responseSummary struct {
 	voters    []uint64 // of the newest membership
-	applied   position // of that membership
+	applied   position // that node's last applied entry
 	term      uint64   // the highest
 	hasLeader bool     // the leader of that term has responded
 	best      position // the last entry of the voters' best log
@@ -111,8 +115,8 @@ type responseSummary struct {
 
 func (r *recovery) summarize() responseSummary {
 	f := responseSummary{voters: r.self.members.ids(true), applied: position{uint64(r.self.appliedTerm), uint64(r.self.applied)}, term: r.self.hard.term}
-	// A node with a forked log, or of another quorum or none, says nothing about terms and logs. It still
-	// counts as having responded, below.
+	// The terms and logs of a node are of no use if it belongs to another quorum or to none, or if its log
+	// contradicts this one (forked). It still counts as having responded, below.
 	usable := slices.DeleteFunc(slices.Clone(r.responses), func(resp response) bool { return resp.forked || !r.isOurs(&resp) })
 	for _, resp := range usable {
 		// Take the highest term, and the voters from the node that has applied the most.

@@ -6,6 +6,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// This file has the follower's side of replication. Unlike in Kafka, a follower fetches ahead of what it has
+// synced, so its fetch offset does not tell the leader what is durable. It sends its synced offset
+// separately, in a progress report. The leader does not respond to reports, so the follower infers from the
+// leader's high watermark whether one has arrived.
+
 // followerState is the state of a follower in one leader epoch.
 type followerState struct {
 	// matched is true once the leader has confirmed that this log is a prefix of its own.
@@ -14,8 +19,8 @@ type followerState struct {
 	matched bool
 	// leaderHW is the greatest high watermark received from the leader, or -1.
 	leaderHW record.Offset
-	// firstLeaderHW is the first high watermark received in this epoch. It cannot reflect this follower's
-	// progress reports, which start later.
+	// firstLeaderHW is the first high watermark received in this epoch. The follower had sent no report by
+	// then, so only a higher value can show that the leader has received one.
 	firstLeaderHW record.Offset
 	// reported is the synced offset in the last progress report, or nothingReported.
 	reported record.Offset
@@ -97,10 +102,12 @@ func (r *Replica) Pause(until clock.Instant) {
 // Progress returns the synced offset that a follower should report to its leader now, and records it as sent.
 // It returns false if no report is due.
 //
-// Reports can be lost, so the follower repeats one until it is in the ISR and the leader's high watermark has
-// reached its offset and risen in this epoch, which proves that the leader received a report. On an idle
-// partition the high watermark never rises. There the follower backs off exponentially, and stops when the
-// interval reaches Node.MaxLag, after which the leader would do without the report.
+// A new synced offset is reported at once. Reports can be lost, so each is repeated until there is proof that
+// the leader has received one: the follower is in the ISR, and the leader's high watermark covers the synced
+// offset and has risen in this epoch.
+//
+// On an idle partition the high watermark never rises, so that proof never comes. There the follower repeats
+// its report at growing intervals, and stops when the interval reaches Node.MaxLag.
 func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, ok bool) {
 	f := r.followerState
 	if f == nil || !f.matched || r.truncating {

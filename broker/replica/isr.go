@@ -7,6 +7,14 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// The leader does not change the ISR itself. It sends a Proposal to the controller, and the change takes
+// effect when the new partition state arrives with the metadata. This file decides what to propose and when.
+//
+// It compares three offsets: f.durable, up to which a follower has reported its log as synced; r.synced, the
+// same for the leader's own log; and the high watermark. A follower is caught up while f.durable has reached
+// r.synced, and f.caughtUpAt is the last time that it was. f.inSync says that the metadata lists it in the
+// ISR.
+
 // Member is a member of a proposed ISR, with the broker epoch that the proposal is valid
 // for.
 //
@@ -111,15 +119,16 @@ func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
 	return max(max(f.caughtUpAt, r.leaderState.since).Add(n.MaxLag), r.leaderState.since.Add(electionGrace))
 }
 
-// canJoin reports whether a follower outside the ISR may be added. The follower must:
+// canJoin reports whether a follower outside the ISR may be added. Its broker must be active and not be
+// excluded for a full disk, and the follower must:
 //
-//   - have all committed records. A new leader's high watermark may be stale, so the
-//     follower must also have reached the epoch start offset (KAFKA-7128);
-//   - not be about to be removed again. While the ISR is below the minimum the high
-//     watermark stands still, so reaching it does not prove that the follower keeps up. A
-//     follower that the controller has just removed must report first;
-//   - have reached the leader's log start offset, so that deleted records are deleted on
-//     every replica that may lead.
+//   - have all committed records. A new leader's high watermark may be stale, so the follower must also have
+//     reached the offset at which this leader's epoch began (KAFKA-7128);
+//   - have been caught up within MaxLag, or it would be removed again at once. Reaching the high watermark
+//     does not prove that, because the high watermark stands still while the ISR is below its minimum;
+//   - have reported since the controller last removed it from the ISR, because it may be dead;
+//   - have reached the leader's log start offset, so that deleted records are deleted on every replica that
+//     may lead.
 func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool {
 	if r.leaderState.excludedForFullDisk(f, n) {
 		return false
@@ -138,9 +147,9 @@ func (r *Replica) Decided(p *Proposal, d Decision, n *Node, now clock.Instant, o
 	ls.proposalInFlight = false
 	switch d {
 	case Refused:
-		// An earlier proposal for the same partition epoch that got no response may still
-		// be accepted. In that case this rejection settles nothing, and the leader
-		// proposes again, if only the current ISR, to bump the partition epoch.
+		// The followers that this proposal added no longer hold back the high watermark, unless an earlier
+		// proposal has an unknown outcome and may still add them. In that case the leader proposes again, if
+		// only the current ISR, to raise the partition epoch.
 		assert.Reached("replica: ISR change rejected")
 		for i := range ls.followers {
 			ls.followers[i].proposedAdd = ls.followers[i].proposedAdd && ls.outcomeUnknown
@@ -169,7 +178,8 @@ func (r *Replica) leaderReviewAt(n *Node) clock.Instant {
 		if f.inSync && (f.durable < r.synced || ls.excludedForFullDisk(f, n)) && !ls.proposalInFlight {
 			at = min(at, max(r.removeAt(f, n), ls.retryAt))
 		}
-		// A follower outside the ISR that was keeping up stops holding back the high watermark.
+		// A follower outside the ISR holds back the high watermark while it keeps up (holdsHW), so that it
+		// can reach it and join. That ends once it has lagged for MaxLag.
 		if f.holdsHW && !f.inSync && f.durable < r.synced {
 			at = min(at, f.caughtUpAt.Add(n.MaxLag))
 		}
