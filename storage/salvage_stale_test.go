@@ -69,6 +69,26 @@ func TestSalvageIgnoresABatchInsideATornOne(t *testing.T) {
 	}
 }
 
+// The first batch loses only its last byte, a zero. The second is lost, and the journal has the third.
+func TestSalvageRestoresTheTrailingZerosOfATruncatedBatch(t *testing.T) {
+	l := newEmptyLog(t)
+	first := batchAt(0, []byte("first"), record.Options{})
+	l.appendBatches(first, batchAt(1, []byte("second"), record.Options{}))
+	l.must(l.checkpoint())
+	l.appendBatches(batchAt(2, []byte("third"), record.Options{}))
+	name := l.view().Files()[0]
+	l.disk = l.disk.Kill()
+	f, err := l.disk.Open(name)
+	l.must(err)
+	l.must(f.Truncate(int64(len(first) - 1)))
+	plan, err := storage.PlanSalvage(l.disk, l.cfg, nil)
+	l.must(err)
+	l.must(plan.Apply(storage.SalvageOptions{Accept: func(*storage.SalvagedLog) bool { return true }}))
+	if got := l.disk.Contents()[name]; !bytes.Equal(got, first) {
+		t.Errorf("the segment has %d bytes, want the %d of the first batch", len(got), len(first))
+	}
+}
+
 // A new segment with the missing one's name would be removed as obsolete.
 func TestRepairedSplitSegmentSurvivesACheckpoint(t *testing.T) {
 	r, source := newRepairReplica(t, 60, 30<<10, 1), newRepairReplica(t, 60, 30<<10, 1)

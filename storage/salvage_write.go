@@ -289,6 +289,7 @@ func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 		return err
 	}
 	w.unsynced = append(w.unsynced, f)
+	size := old.fileSize
 	for _, p := range s.patches {
 		if p.pos >= r.to {
 			break
@@ -296,8 +297,14 @@ func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 		if err := writeSegment(f, s.seg, p.bytes[:min(p.end(), r.to)-p.pos], p.pos); err != nil {
 			return err
 		}
+		size = max(size, p.end())
 	}
-	return nil
+	if size >= r.to {
+		return nil
+	}
+	// The scan reads zeros between the end of a truncated file and a later batch from the journal. So a
+	// batch that has lost only trailing zeros is intact, and the file needs them back.
+	return writeSegment(f, s.seg, make([]byte, r.to-size), size)
 }
 
 // writeIndex stages a segment's index, unless the existing one is right.
