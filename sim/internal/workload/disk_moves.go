@@ -15,7 +15,7 @@ func diskMoves(s *Set) hooks {
 	var mover *ops.DirMover
 	h := hooks{
 		start: func() {
-			mover = ops.NewDirMover(s.connect(0, diskMoveConnections, s.timeout()), s.schedule.Of("disk mover"), cluster.Millis(cfg.MoveMillis))
+			mover = ops.NewDirMover(s.connect(0, diskMoveConnections, s.timeout()), s.schedule.Of("disk-mover"), cluster.Millis(cfg.MoveMillis))
 			s.background = append(s.background, mover)
 		},
 		verify: s.AwaitMoves,
