@@ -76,6 +76,9 @@ func TestWithoutFaultsNothingFails(t *testing.T) {
 		cfg.PatienceMillis = 5000
 		// They ask for what is not there, or in no time, and are refused.
 		cfg.Deleters, cfg.ForgetPerMille, cfg.Fleeting = 0, 0, 0
+		// With several directories, a new or moved offsets partition opens late enough for clients to
+		// see COORDINATOR_LOAD_IN_PROGRESS.
+		cfg.Disks = swarm.Disks{}
 		r := run(t, seed, cfg)
 		if r.Verdict != sim.OK || r.Failed > 0 || r.Unknown > 0 {
 			t.Errorf("%s", r.Explain())
