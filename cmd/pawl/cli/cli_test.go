@@ -165,7 +165,13 @@ func TestConsumeEndsByItself(t *testing.T) {
 	if got := p.ok("", "consume", "orders", "--until-end", "--from", "end"); got != "" {
 		t.Errorf("from the end: %q", got)
 	}
-	code, out, err := p.run("", "consume", "orders", "--count", "2", "--timeout", "300ms")
+	// On a busy machine, a short timeout can pass before the first record arrives.
+	code, out, err := 0, "", ""
+	for _, timeout := range []string{"300ms", "2s", "20s"} {
+		if code, out, err = p.run("", "consume", "orders", "--count", "2", "--timeout", timeout); out != "" {
+			break
+		}
+	}
 	if code != ExitFailure || out != "x\n" || !strings.Contains(err, "1 of 2 records") {
 		t.Errorf("exit %d, stdout %q, stderr %q", code, out, err)
 	}
