@@ -69,7 +69,7 @@ func (t *Table) SetImage(m metadata.Image) {
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
 // It must be called before the first Assign and after every change.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
-	// again means that this broker has registered anew. Its follower replicas must then repeat their progress
+	// again means that this broker has a new registration. Its follower replicas must then repeat their progress
 	// reports under the new broker epoch; Forget makes them do so.
 	again := t.node.Self == self && t.node.Epoch != epoch
 	t.brokers, t.disk.fullBrokers, t.dirFaults = brokers, 0, false

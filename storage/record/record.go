@@ -118,7 +118,7 @@ func nothingLeft(payload []byte, count int32) error {
 }
 
 // next decodes the record at the start of p into r. flaw describes why the record is malformed, and is
-// empty if it is valid. This is a hot path, so it inlines uvarint by hand: oneByte, then longUvarint.
+// empty if it is valid. This is a hot path, so it calls oneByte and longUvarint instead of uvarint.
 func next(p []byte, r *Record) (rest []byte, flaw string) {
 	u, n := oneByte(p)
 	if n == 0 {

@@ -11,7 +11,7 @@ import (
 // counts lists the exported constants whose value may grow between releases, because they give the number of
 // values in an enumeration or name its newest value. apidiff reports any changed constant as incompatible.
 // That is right for an ordinary value of an enumeration, and the syntax does not distinguish the two, so the
-// exceptions are listed by hand.
+// counts list names the exceptions.
 var counts = []string{
 	"broker/health.Columns",
 	"broker/metadata.NewestLevel",

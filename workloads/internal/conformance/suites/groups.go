@@ -88,7 +88,7 @@ func newGroupClient(s *d.Sequence, group string) *groupClient {
 	return &groupClient{Sequence: s, group: group, topics: []d.Topic{s.CreateTopic("a", 3), s.CreateTopic("b", 2)}}
 }
 
-// commitWithoutMembers sends offset and administrative requests for a group that nobody joins.
+// commitWithoutMembers sends offset and administrative requests for a group without members.
 func commitWithoutMembers(s *d.Sequence, group string) {
 	g := newGroupClient(s, group)
 	for range 150 {
